@@ -144,11 +144,21 @@ def _unpack_debian(folder: Path, suite: str) -> None:
     shutil.rmtree(folder / "lists")
 
 
+class EtcdEndedError(RuntimeError):
+    """An etcd has ended that nobody has told to. The message is the end of its log."""
+
+    def __init__(self, member: Member, log: Path) -> None:
+        super().__init__(f"etcd {member.name} has ended:\n{log.read_text()[-2000:]}")
+
+
 @contextlib.contextmanager
 def running(
     member: Member, data_dir: Path, *flags: str, cluster: tuple[Member, ...] = (), tools: Tools = Tools()
 ) -> Iterator[Member]:
-    """Run an etcd process, from the answer of its peer port to its end by SIGTERM."""
+    """Run an etcd process, from the answer of its peer port to its end by SIGTERM.
+
+    Raises EtcdEndedError if it ends before. The port can answer a moment before etcd panics over its data.
+    """
     argv = [
         str(tools.etcd), f"--name={member.name}", f"--data-dir={data_dir}",
         f"--listen-client-urls={member.client_url}", f"--advertise-client-urls={member.client_url}",
@@ -163,6 +173,11 @@ def running(
     try:
         _wait_for(member, process, log)
         yield member
+    except (ConnectionError, http.client.HTTPException) as error:
+        with contextlib.suppress(subprocess.TimeoutExpired):
+            process.wait(timeout=_START_TIMEOUT_S)
+            raise EtcdEndedError(member, log) from error
+        raise
     finally:
         process.kill() if len(cluster) > 1 else process.terminate()
         try:
@@ -178,7 +193,9 @@ def _wait_for(member: Member, process: subprocess.Popen[bytes], log: Path) -> No
         with contextlib.suppress(OSError, http.client.HTTPException):
             if request(member.peer_port, "GET", "/version").status == 200:
                 return
-        if process.poll() is not None or time.monotonic() > deadline:
+        if process.poll() is not None:
+            raise EtcdEndedError(member, log)
+        if time.monotonic() > deadline:
             raise RuntimeError(f"etcd {member.name} did not come up:\n{log.read_text()[-2000:]}")
         time.sleep(0.02)
 

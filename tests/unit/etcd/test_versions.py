@@ -17,7 +17,7 @@ from orchestrator.etcd.ids import predict_ids
 from orchestrator.etcd.members import parse_hash_kv, parse_members, parse_versions
 from orchestrator.etcd.snapshot import SnapshotFacts
 from tests import snapshots
-from tests.snapshots import VERSIONS, Member, put, request, tools_of
+from tests.snapshots import VERSIONS, EtcdEndedError, Member, put, request, tools_of
 
 TOKEN = "versions"
 DOWNGRADES = {"3.5.16": "3.4.0", "3.6.16": "3.5.0", "3.7.3": "3.6.0"}
@@ -85,7 +85,7 @@ def saved(tmp_path_factory: pytest.TempPathFactory) -> Saved:
 
 @contextlib.contextmanager
 def restored(snapshot: Path, folder: Path, tool: str, server: str) -> Iterator[Member]:
-    """A member that ``tool`` restored, served by ``server``. Raises RuntimeError if that ends at its start."""
+    """A member that ``tool`` restored, served by ``server``. Raises EtcdEndedError if that ends."""
     (member,) = snapshots.members("etcd0")
     snapshots.restore(snapshot, member, folder / "data", TOKEN, tools=tools_of(tool))
     with snapshots.running(member, folder / "data", tools=tools_of(server)):
@@ -113,8 +113,7 @@ def seen(snapshot: Path, facts: SnapshotFacts, folder: Path, tool: str, server: 
             assert parse_hash_kv(snapshots.hash_kv(member).body).hash_kv == facts.hash_kv
             put(member, "/registry/new", b"written")
             return ""
-    except RuntimeError as error:
-        assert "did not come up" in str(error)
+    except EtcdEndedError:
         return "it does not start"
 
 
