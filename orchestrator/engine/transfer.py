@@ -13,7 +13,7 @@ from dataclasses import dataclass, field, replace
 
 from orchestrator.core.model.outcome import Ended, Outcome
 from orchestrator.core.model.plan import Push
-from orchestrator.core.transfer.chains import Chain, TransferState, held_up, next_chains
+from orchestrator.core.transfer.chains import LAPTOP, Chain, TransferState, held_up, next_chains
 from orchestrator.core.transfer.relay import Relay
 from orchestrator.ports import Carrier, Load, Progress, Source
 
@@ -29,11 +29,13 @@ STILL_S = 60.0
 
 @dataclass(slots=True)
 class Waiting:
-    """A host that waits for a chain: what it has, and who receives its progress and its end (None: cut, ask again)."""
+    """A host that waits for a chain: what it has, and who receives its progress and its end (None: cut, ask again).
+    ``giver`` sends to it, once its chain has begun."""
 
     have: int
     moved: Progress
     ended: asyncio.Future[Outcome | None]
+    giver: str = LAPTOP
 
 
 @dataclass(slots=True)
@@ -95,14 +97,14 @@ class Transfer:
         """Ask the host for its length and wait for a chain, until it has the file or cannot get it."""
         if host not in self.whole:
             self.load = replace(self.load, paths={**self.load.paths, host: path})
+        last: Waiting | None = None
         for _ in range(MOST_TRIES):
             received = await self._ask(host)
             if isinstance(received, int):
-                self._has_it_no_more(host)
-                waiting = Waiting(received, moved, asyncio.get_running_loop().create_future())
-                self.waiting[host] = waiting
-                self._soon()
-                outcome = await waiting.ended
+                if last and last.giver in self.whole and received <= last.have:
+                    self.give_up(last.giver, host, "nothing intact has arrived")
+                last = self._enlist(host, received, moved)
+                outcome = await last.ended
                 if outcome is None:
                     continue
             else:
@@ -111,11 +113,22 @@ class Transfer:
                 self.has_it(host, path)
             self._soon()
             return outcome
-        return Outcome(Ended.LOST, detail=f"{path} did not arrive intact in {MOST_TRIES} tries")
+        giver = last.giver if last and last.giver else "this laptop"
+        return Outcome(Ended.LOST, detail=f"{path} did not arrive intact from {giver} in {MOST_TRIES} tries")
 
-    def _has_it_no_more(self, host: str) -> None:
+    def _enlist(self, host: str, have: int, moved: Progress) -> Waiting:
+        """Let a host wait for the next chain, also one that had the file before."""
         if host in self.whole:
             self.whole.remove(host)
+        waiting = self.waiting[host] = Waiting(have, moved, asyncio.get_running_loop().create_future())
+        self._soon()
+        return waiting
+
+    def give_up(self, giver: str, taker: str, why: str) -> None:
+        """Plan no more chains over this link, and say so once."""
+        if (giver, taker) not in self.bad:
+            self.bad.add((giver, taker))
+            self.note(f"{giver or 'this laptop'} cannot send it to {taker}: {why}")
 
     async def close(self) -> None:
         """End its chains. Their processes on hosts then end, too."""
@@ -149,6 +162,8 @@ class Transfer:
         )
         for chain in next_chains(now):
             self.filling |= set(chain.hosts)
+            for giver, taker in chain.links:
+                self.waiting[taker].giver = giver
             run = ChainRun(self, chain, {host: self.waiting.pop(host) for host in chain.hosts})
             task = asyncio.create_task(run.run())
             self._tasks.add(task)
@@ -177,7 +192,7 @@ class ChainRun:
     _whole_at_s: dict[str, float] = field(default_factory=dict)
 
     def moved(self, host: str, done_bytes: int) -> None:
-        if done_bytes != self._at.get(host):
+        if done_bytes > self._at.get(host, -1):
             self._at[host], self._moved_at_s = done_bytes, asyncio.get_running_loop().time()
         self.waiting[host].moved(done_bytes)
 
@@ -188,8 +203,7 @@ class ChainRun:
             self.waiting[host].ended.set_result(outcome)
 
     def broken(self, giver: str, taker: str, why: str) -> None:
-        self.file.bad.add((giver, taker))
-        self.file.note(f"{giver or 'this laptop'} cannot send it to {taker}: {why}")
+        self.file.give_up(giver, taker, why)
 
     async def run(self) -> None:
         self._began_s = self._moved_at_s = asyncio.get_running_loop().time()
@@ -214,9 +228,9 @@ class ChainRun:
                 self.file.slow.add(slow)
                 self.file.note(f"{slow} is slow, and no longer sends to others")
                 return
-            if now_s - self._moved_at_s > STILL_S and (still := self._first_unfilled()):
-                giver = dict(zip(self.chain.hosts, (self.chain.giver, *self.chain.hosts), strict=False))[still]
-                self.broken(giver, still, f"no data for {STILL_S:.0f} s")
+            if now_s - self._moved_at_s > STILL_S:
+                if still := self._first_unfilled():
+                    self.broken(self.waiting[still].giver, still, f"no data for {STILL_S:.0f} s")
                 return
 
     def _first_unfilled(self) -> str:

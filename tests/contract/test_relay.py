@@ -11,6 +11,7 @@ import signal
 import socket
 from collections.abc import AsyncIterator, Callable, Iterator
 from dataclasses import dataclass, field, replace
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -19,12 +20,13 @@ from orchestrator.adapters.source import FileSource
 from orchestrator.adapters.ssh.carrier import SshCarrier
 from orchestrator.adapters.ssh.fleet import Fleet
 from orchestrator.adapters.ssh.packing import Limit
+from orchestrator.adapters.ssh.relay import End
 from orchestrator.adapters.ssh.remote import SshRemote
 from orchestrator.core.model.outcome import Ended, Outcome
 from orchestrator.core.model.plan import Push
 from orchestrator.core.transfer import chains
 from orchestrator.core.transfer.relay import Link, Packing, Relay
-from orchestrator.engine import transfer as spread_module
+from orchestrator.engine import transfer as transfer_module
 from orchestrator.engine.transfer import Transfers
 from orchestrator.ports import Source
 from tests.contract.conftest import HASTE, TEXTS, host, inventory
@@ -43,11 +45,13 @@ def run_of(name: str) -> str:
 
 @dataclass
 class Site:
-    """Three hosts. They share this machine's /run, so each has its own run."""
+    """Three hosts. They share this machine's /run, so each has its own run. ``hostile`` are shell functions that take
+    the place of ours on a host."""
 
     folder: Path
     servers: dict[str, Sshd]
     remotes: dict[str, SshRemote] = field(default_factory=dict)
+    hostile: dict[str, str] = field(default_factory=dict)
     notes: list[str] = field(default_factory=list)
     moved: dict[str, list[int]] = field(default_factory=dict)
 
@@ -78,9 +82,13 @@ class Site:
         for name, remote in self.remotes.items():
             assert (await remote.settle(run_of(name), attempt, 5)).ok
 
+    def end(self, name: str) -> End:
+        end = self.remotes[name].end()
+        return replace(end, functions=f"{end.functions}\n{self.hostile.get(name, '')}")
+
     def transfers(self, attempt: str = FIRST, *, relay: Relay | None = None, limit: float = 0) -> Transfers:
         relay = relay or Relay(packing=Packing.ZSTD, links=self.links)
-        carrier = SshCarrier({name: remote.end for name, remote in self.remotes.items()}, relay, Limit(limit))
+        carrier = SshCarrier({name: partial(self.end, name) for name in self.remotes}, relay, Limit(limit))
         return Transfers(relay, carrier, attempt, self.notes.append)
 
     async def bring(self, transfers: Transfers, source: Source, names: tuple[str, ...] = NAMES) -> dict[str, Outcome]:
@@ -213,7 +221,49 @@ async def test_giver_with_changed_file_is_replaced(site: Site) -> None:
     await transfers.close()
     assert outcome.ended is Ended.DONE
     assert sha256(site.path("two")) == sha256(path)
-    assert site.notes == ["one cannot send it to two: it has another file"]
+    assert site.notes == ["one cannot send it to two: nothing intact has arrived"]
+
+
+GIVERS = {
+    "other bytes": """as='case $2 in ssh) shift; tr a b | "$@"; exit ;; esac; '$as""",
+    "nothing": """as='case $2 in ssh) shift; cat >/dev/null; "$@" </dev/null; exit ;; esac; '$as""",
+    "failures without end": "handed_on() { while echo gave 1 no; do sleep 0.01; done; }",
+    "progress without end": "handed_on() { while echo at 1; do sleep 0.1; done; }",
+}
+
+
+@pytest.mark.parametrize("gives", GIVERS)
+async def test_hostile_giver_is_named_and_passed_by(site: Site, gives: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(transfer_module, "STILL_S", 5.0)
+    path = text(site.folder / "source", 3_000_000)
+    site.hostile["one"] = GIVERS[gives]
+    relay = Relay(packing=Packing.NONE, links=site.links)
+    outcomes = await site.bring(site.transfers(relay=relay), FileSource(path), NAMES[:2])
+    assert {outcome.ended for outcome in outcomes.values()} == {Ended.DONE}
+    assert sha256(site.path("two")) == sha256(path)
+    assert len([note for note in site.notes if note.startswith("one cannot send it to two: ")]) == 1, site.notes
+
+
+@pytest.mark.parametrize("flood", ["yes >&2", "cat /dev/zero"])
+async def test_host_that_floods_a_chain_holds_up_no_other(
+    site: Site, flood: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("orchestrator.adapters.ssh.relay.READY_S", 8.0)
+    monkeypatch.setattr(transfer_module, "MOST_TRIES", 2)
+    path = text(site.folder / "source", 3_000_000)
+    site.hostile["two"] = f"take() {{ {flood}; }}"
+    outcomes = await site.bring(site.transfers(), FileSource(path), NAMES[:2])
+    assert {name: outcome.ended for name, outcome in outcomes.items()} == {"one": Ended.DONE, "two": Ended.LOST}
+    for part in site.path("two").parent.glob("*.part.*"):
+        part.unlink()  # left for another attempt to resume from
+
+
+async def test_transfer_that_was_cut_after_its_last_byte_is_finished(site: Site) -> None:
+    source = Counting(text(site.folder / "source", 3_000_000))
+    shutil.copy(site.folder / "source", f"{site.path('one')}.part.0-zzzz.0")
+    outcomes = await site.bring(site.transfers(), source, NAMES[:1])
+    assert outcomes["one"].ended is Ended.DONE, outcomes
+    assert (sha256(site.path("one")), source.read_bytes) == (sha256(site.folder / "source"), 0)
 
 
 async def test_file_with_other_sha256_is_refused(site: Site) -> None:
@@ -283,7 +333,7 @@ async def test_slow_host_does_not_delay_others(site: Site, monkeypatch: pytest.M
 
 async def test_hanging_giver_is_replaced(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
     path = text(site.folder / "source", 3_000_000)
-    monkeypatch.setattr(spread_module, "STILL_S", 2.0)
+    monkeypatch.setattr(transfer_module, "STILL_S", 2.0)
     listening = socket.create_server(("127.0.0.1", 0))  # an sshd that accepts the connection and never answers
     dead = site.link("one", "two").model_copy(update={"port": listening.getsockname()[1]})
     links = tuple(dead if (link.giver, link.taker) == ("one", "two") else link for link in site.links)

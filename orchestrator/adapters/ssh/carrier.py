@@ -37,6 +37,8 @@ class SshCarrier:
         try:
             target = Target(end.state, end.run, load.attempt, path, load.sha256)
             have = await ask_host(end.shell, end.functions, "part", target, part)
+            if isinstance(have, Part) and have.sha256 == load.sha256:  # cut between the last byte and the rename
+                have = await ask_host(end.shell, end.functions, "finish", target, part)
             return have if isinstance(have, Outcome) else await _offset(load, have)
         except NoAnswerError as error:
             return Outcome(Ended.LOST, detail=error.detail)

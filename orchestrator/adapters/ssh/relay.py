@@ -24,6 +24,7 @@ from orchestrator.adapters.ssh.packing import Limit, Pace, packed
 from orchestrator.adapters.ssh.push import Target, ask_host, failed
 from orchestrator.adapters.ssh.ready import Process
 from orchestrator.adapters.ssh.shell import Shell
+from orchestrator.adapters.ssh.streams import last_words, reports
 from orchestrator.core.model.outcome import Ended, Failure, Outcome, Output
 from orchestrator.core.runs.markers import Part, fenced
 from orchestrator.core.text import whole_number
@@ -141,7 +142,7 @@ class Carry:
                 if host == self.chain.hosts[0] and self._head:
                     self._head.set_result(process)
                 handed_on = await self._hear(host, process)
-                _, stderr = await process.communicate()
+                stderr = await last_words(process)
         except (NoAnswerError, asyncssh.Error, OSError) as error:
             log.info("%s: cut: %s", host, error)
         finally:
@@ -166,9 +167,9 @@ class Carry:
 
     async def _hear(self, host: str, process: Process) -> bool:
         """Read a host's reports to their end; return whether it has passed everything on."""
-        handed_on, done_bytes = False, 0
-        async for line in process.stdout:
-            match line.decode("utf-8", "replace").split():
+        handed_on = False
+        async for report in reports(process):
+            match report:
                 case ["ready"]:
                     self._listening.add(host)
                     self._ready[host].set()
@@ -184,8 +185,6 @@ class Carry:
                         self.witness.arrived(host, outcome)
                 case ["sum", sha256]:  # cut or damaged: `part` will show which, and where to resume
                     log.info("%s: what has arrived so far has sha256 %s", host, sha256)
-                    if self.chain.giver != LAPTOP and done_bytes == self.load.source.size_bytes:
-                        self.witness.broken(self.chain.giver, host, "it has another file")
                 case ["gave", code, *why]:
                     handed_on = code == "0"
                     if not handed_on:
@@ -223,13 +222,13 @@ class Carry:
         try:
             values: dict[str, object] = {"path": self.load.paths[giver]}
             async with self._channel(giver, "give", **values, **_onward(self._link(giver, taker))) as process:
-                async for line in process.stdout:
-                    match line.decode("utf-8", "replace").split():
+                async for report in reports(process):
+                    match report:
                         case ["gave", "0", *_]:
                             return
                         case ["gave", code, *said]:
                             why = " ".join(said) or f"ssh ended with {code}"
-                _, stderr = await process.communicate()
+                stderr = await last_words(process)
                 why = _said(stderr) or why
         except (NoAnswerError, asyncssh.Error, OSError) as error:
             why = str(error)
