@@ -83,13 +83,15 @@ def look_at_volume(host: Host, view: MasterView) -> Script | None:
     """Make the look at a master's data volume, and at what the control plane needs to start. None if etcd's
     configuration is unknown; a host without a member has only the second part."""
     etcd = view.member.config
+    needs = {"needs": needs_of(view.pods) if view.pods else "", "hung": " ".join(view.machine.hung_runtimes)}
     if host.role is Role.API and view.pods:
-        return Script(file="observe/needs.sh", values={"needs": needs_of(view.pods)}, timeout_s=timeouts.LOOK_S)
+        return Script(file="observe/needs.sh", values={**needs}, timeout_s=timeouts.LOOK_S)
     if etcd is None:
         return None
     values: dict[str, str | tuple[str, ...]] = {
         **peer_values(etcd),
         **client_values(etcd),
+        **needs,
         "data": etcd.data,
         "member": etcd.member_path,
         "seek": "yes" if etcd.seeks_member else "",
@@ -98,7 +100,6 @@ def look_at_volume(host: Host, view: MasterView) -> Script | None:
         "program": etcd.program,
         "prefix": view.api.etcd_prefix,
         "encryption": view.api.encryption,
-        "needs": needs_of(view.pods) if view.pods else "",
         "shared": view.api.shared_files,
     }
     return Script(file="observe/volume.sh", values=values, timeout_s=timeouts.LOOK_S)

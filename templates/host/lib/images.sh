@@ -1,11 +1,11 @@
 # Which images the container runtimes of this host have.
-# find_images: must be called first. Only a runtime that is up is asked, because a question would start it; containerd
-# lists all its images as fast as it says whether it has one.
+# find_images HUNG: must be called first. Only a runtime that is up is asked, because a question would start it, and none
+# of those in HUNG, because each question would wait. containerd lists all its images as fast as it says whether it has one.
 find_images() {
-    runtimes=
+    runtimes='' silent=$1
     set -- docker containerd crio
     for state in $(systemctl is-active docker.service containerd.service crio.service 2>/dev/null); do
-        [ "$state" != active ] || runtimes="$runtimes $1"
+        case $state/$silent in */*"$1"*) ;; active/*) runtimes="$runtimes $1" ;; esac
         shift
     done
     case $runtimes in *containerd*) images=$(timeout 5 ctr --namespace k8s.io images ls --quiet 2>/dev/null) || images=unknown ;; esac

@@ -1,13 +1,14 @@
 # node_facts: whether this host's kubelet and container runtime are well. Nothing that is down is asked: a question may
-# start it.
+# start it. Sets `hung` to the runtimes that do not answer.
 node_facts() {
     systemctl show --property=Id,LoadState,ActiveState -- docker.service containerd.service crio.service 2>/dev/null |
         fact runtime_units
-    {
+    hung=$(
         hangs docker /run/docker.sock docker info
         hangs containerd /run/containerd/containerd.sock ctr version
         hangs crio /run/crio/crio.sock crictl -r unix:///run/crio/crio.sock version
-    } | fact hung_runtimes
+    )
+    printf %s "$hung" | fact hung_runtimes
     # kubelet's own port for health checks (Kubernetes, KubeletConfiguration, healthzPort)
     ! command -v curl >/dev/null || ! grep -qE '^ *[0-9]+: 0100007F:2808 [0-9A-F]+:[0-9A-F]+ 0A ' /proc/net/tcp ||
         { curl -q --silent --noproxy '*' --max-time 3 http://127.0.0.1:10248/healthz || echo "no answer"; } | fact kubelet_health

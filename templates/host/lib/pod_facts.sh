@@ -19,7 +19,7 @@ agent_facts() { # UNIT...: the last one is the runtime. It is asked only while i
     {
         grep -hs '"live-restore" *: *true' /etc/docker/daemon.json
         systemctl show --property=ExecStart -- "$runtime" 2>/dev/null | grep -o -e --live-restore
-        ! systemctl is-active --quiet -- "$runtime" 2>/dev/null ||
+        [ -n "$hung" ] || ! systemctl is-active --quiet -- "$runtime" 2>/dev/null ||
             timeout 10 docker info 2>/dev/null | grep 'Live Restore Enabled: true'
     } | fact live_restore
     timeout 20 "$agent" validate 2>/dev/null | fact kublr_validate

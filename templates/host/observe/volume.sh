@@ -1,6 +1,6 @@
 # Looks at one master's data volume and at what makes it one of the cluster, and asks its member, if it answers. Changes
 # nothing.
-# values: data member [seek] [wal] [image] [program] prefix [encryption] [needs] shared...
+# values: data member [seek] [wal] [image] [program] prefix [encryption] [needs] [hung] shared...
 # values: client_url client_address peer_url peer_address peer_ca peer_cert peer_key client_ca client_cert client_key
 #   seek         not empty if MEMBER is a guess: then the only member on the volume counts
 #   wal          a log in a folder of its own
@@ -8,6 +8,7 @@
 #   program      etcd's own, if it is installed on the host
 #   prefix       of the API server's keys
 #   encryption   the configuration of encryption at rest
+#   hung         container runtimes that do not answer
 #   shared       files that must be the same on all masters
 {% include "host/lib/facts.sh" %}
 {% include "host/lib/encryption_keys.sh" %}
@@ -49,8 +50,9 @@ if [ -n "$version" ]; then
     ask_peer /members | fact peer_members
     ask_peer /members/hashkv '{"revision":0}' | fact peer_hashkv
 fi
-# A member that has started without a quorum takes connections of clients and never answers.
-serves=$(ask_client GET /version)
+# A member that has started without a quorum takes connections of clients and never answers. If its peer port is silent,
+# too, it has had its time.
+serves=$([ -n "$version" ] || fetch_s=3; ask_client GET /version)
 [ -z "$serves" ] || ask_health | fact client_health
 ! command -v openssl >/dev/null || {
     certificate "$peer_cert" <"$peer_cert"
@@ -78,7 +80,7 @@ for program in systemctl stat flock; do "$program" --version 2>/dev/null | head 
 told
 # What a run pushes passes through sudo.
 [ -z "${SUDO_USER-}" ] || timeout 5 sudo -n -l -U "$SUDO_USER" 2>/dev/null | grep -oE '!?log_(input|stdin)' | fact sudo_logs
-find_images
+find_images "$hung"
 told tools && restore_tools "$member" "$image"
 told
 needs_facts

@@ -56,6 +56,12 @@ def test_files_and_images(host: FakeHost) -> None:
     assert read_needs(host.facts("observe/needs.sh", needs="\n".join(lines))).missing_images == ()
 
 
+def test_hung_runtime_is_not_asked_for_images(host: FakeHost) -> None:
+    with_runtime(host)
+    found = read_needs(host.facts("observe/needs.sh", needs="image own:1 own:1", hung="docker containerd"))
+    assert (found.missing_images, [call for call in host.calls if call.startswith("ctr")]) == ((), [])
+
+
 def test_each_is_named_with_who_needs_it() -> None:
     flags = (("tls-cert-file", "/pki/a.crt"), ("kubeconfig", "/etc/c.conf"), ("etcd-certfile", "/pki/old.crt"))
     pod = StaticPod("/m/a", Part.API_SERVER, images=("api:1",), flags=flags, files=("/etc/enc.yaml",))
