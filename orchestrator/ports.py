@@ -8,6 +8,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Protocol
 
+from orchestrator.core.model.outcome import ANSWER_BYTES_MAX
+
 if TYPE_CHECKING:
     from orchestrator.core.hosts.api_calls import Answer, Request
     from orchestrator.core.model.outcome import Command, Outcome, Output, Settled
@@ -16,10 +18,6 @@ if TYPE_CHECKING:
 
 Progress = Callable[[int], None]
 """Called with the number of bytes moved so far."""
-
-ANSWER_BYTES_MAX = 72 << 20
-"""What a host may send if its size is not known. The longest answer is the last file of etcd's log, 64 MB, from a host
-without gzip."""
 
 
 class Source(Protocol):

@@ -19,7 +19,7 @@ from orchestrator.core.hosts.facts import parse_facts
 from orchestrator.core.hosts.view import Claim
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.call import Script
-from orchestrator.core.model.outcome import ActRecord, Output
+from orchestrator.core.model.outcome import LONG_ANSWER_BYTES_MAX, ActRecord, Output
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.plans.agreed import (
     agreed_plan,
@@ -80,7 +80,7 @@ class RunState:
             path = f"{cluster.inventory.host(name).paths.state}/{self.run}/plan.json"
             plans[sha256] = None
             try:
-                text = b"".join([chunk async for chunk in cluster.remotes[name].read(path)])
+                text = b"".join([chunk async for chunk in cluster.remotes[name].read(path, LONG_ANSWER_BYTES_MAX)])
                 if hashlib.sha256(text).hexdigest() == sha256:
                     plans[sha256] = _parse(text, self.run)
             except HostError:

@@ -14,7 +14,15 @@ from orchestrator.adapters.templates import read_templates
 from orchestrator.adapters.yaml import read_yaml
 from orchestrator.app.cluster import Cluster, open_cluster
 from orchestrator.app.snapshot_locations import located
-from orchestrator.core.hosts.discovery import Members, hosts_of, members_of, nodes_look, read_nodes
+from orchestrator.core.hosts.discovery import (
+    NODES_MAX,
+    PAGE_NODES,
+    Members,
+    hosts_of,
+    members_of,
+    nodes_look,
+    read_nodes,
+)
 from orchestrator.core.hosts.view import MasterView
 from orchestrator.core.inventory.draft import Draft, DraftHost, cluster_name, name_for
 from orchestrator.core.inventory.draft_text import text_of
@@ -138,16 +146,16 @@ async def _nodes(cluster: Cluster, view: MasterView) -> tuple[tuple[Node, ...], 
     nodes: list[Node] = []
     after = ""
     try:
-        while True:
+        for _ in range(NODES_MAX // PAGE_NODES):
             page, after = read_nodes(await cluster.look(view.host, nodes_look(view, after)), after)
             nodes += page
             if not after:
                 return tuple(nodes), ()
             cluster.reporter.note(f"read {count(len(nodes), 'Node')}")
+        why = f"it counts more than {NODES_MAX:,}"
     except AnswerError as error:
-        return (), (
-            f"the workers: etcd on {view.host} does not tell its Nodes ({error}); name a backup with --snapshot",
-        )
+        why = str(error)
+    return (), (f"the workers: etcd on {view.host} does not tell its Nodes ({why}); name a backup with --snapshot",)
 
 
 def write(draft: Draft, path: Path) -> None:

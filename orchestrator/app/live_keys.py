@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from orchestrator.app.cluster import Cluster
-from orchestrator.core.cost.live_keys import FIRST_KEY, Page, page_look, read_page
+from orchestrator.core.cost.live_keys import FIRST_KEY, Page, page_look, read_page, refuse_endless
 from orchestrator.core.hosts.view import MasterView
 from orchestrator.core.text import count
 from orchestrator.etcd.members import AnswerError
@@ -25,6 +25,7 @@ async def read_live_keys(
     revision, total, done = page.revision, page.of_keys, 0
     cluster.reporter.note(f"{why} the {count(total, 'live key')} of {member.host}")
     while True:
+        refuse_endless(page, done)
         for key, mod_revision in page.keys:
             add(key, mod_revision)
         before, done = done, done + len(page.keys)

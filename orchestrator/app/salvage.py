@@ -18,7 +18,14 @@ from orchestrator.core.hosts.view import EtcdConfig, MasterView
 from orchestrator.core.model.call import Script
 from orchestrator.core.plans.steps import script_of
 from orchestrator.core.snapshots.backups import BackupFacts, describe_backup
-from orchestrator.core.snapshots.salvage import Candidate, by_length, look_at_log, read_candidate, salvage_values
+from orchestrator.core.snapshots.salvage import (
+    LOG_BYTES_MAX,
+    Candidate,
+    by_length,
+    look_at_log,
+    read_candidate,
+    salvage_values,
+)
 from orchestrator.errors import OrchestratorError, RefusedError, ours
 from orchestrator.etcd.snapshot import SnapshotFacts
 from orchestrator.etcd.wal import WalError
@@ -95,9 +102,9 @@ async def _log_end(cluster: Cluster, view: MasterView) -> Candidate | str:
     """The end of the log of a master's member, or the reason why there is none."""
     if view.member.config is None:
         return "its etcd configuration cannot be read"
-    output = await cluster.look(view.host, look_at_log(view.member.config))
+    output = await cluster.look(view.host, look_at_log(view.member.config), LOG_BYTES_MAX)
     if output.exit_code != 0:
-        return output.detail or output.text.strip() or str(output.failure)
+        return output.detail or output.stdout[:200].decode("utf-8", "replace").strip() or str(output.failure)
     try:
         return read_candidate(view, output.stdout)
     except WalError as error:

@@ -11,6 +11,7 @@ from orchestrator.adapters.stores.packed import write_encrypted
 from orchestrator.adapters.stores.spool import Spool
 from orchestrator.app.cluster import Cluster
 from orchestrator.core.hosts.view import MasterView
+from orchestrator.core.model.outcome import Failure
 from orchestrator.core.plans.steps import look
 from orchestrator.core.snapshots.backups import SECRETS_ENDING
 from orchestrator.core.snapshots.host_files import BYTES_MAX, Archived, HostFile, about, faults
@@ -65,12 +66,12 @@ async def _read_all(
 
 async def _read(cluster: Cluster, host: str, folders: tuple[str, ...]) -> tuple[HostFile, ...] | str:
     """The files of a master, or the reason why there are none."""
-    output = await cluster.look(host, look("backup/files.sh", {"paths": folders}))
+    output = await cluster.look(host, look("backup/files.sh", {"paths": folders}), BYTES_MAX)
+    if output.failure is Failure.TOO_LONG:
+        return f"more than {size(BYTES_MAX)} below {', '.join(folders)}"
     said = harmless(output.stderr.decode("utf-8", "replace")).strip().splitlines()
     if output.exit_code != 0:
         return said[-1] if said else why_silent(output)
-    if len(output.stdout) > BYTES_MAX:
-        return f"more than {size(BYTES_MAX)} below {', '.join(folders)}"
     for line in few(said):
         cluster.reporter.note(f"{host}: {line}")
     try:

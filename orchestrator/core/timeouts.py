@@ -115,6 +115,9 @@ BEAT_S = 15.0
 JOIN_S = 20
 """How long one request for the end of an act stays open; then it is repeated."""
 
+STALLED_S = 120.0
+"""How long one piece of a file may take, a megabyte at most: then the host has stopped, or the line has 70 kbit/s."""
+
 GRACE_S = 60.0
 """How much longer than its own timeout an act is waited for: it may have had to wait for the lock."""
 

@@ -12,6 +12,7 @@ record, the padding. Zeros follow, because files are allocated in advance.
 from __future__ import annotations
 
 import re
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
 
 from crc32c import crc32c
@@ -19,6 +20,8 @@ from crc32c import crc32c
 from orchestrator.etcd.wire import WireError, integer, nested
 
 _FRAME_BYTES = 8
+_RECORD_BYTES_MAX = 32 << 20
+"""A greater length is that of a torn frame: etcd takes requests of 1.5 MiB, and advises against more than 10."""
 _METADATA, _ENTRY, _STATE, _CRC = 1, 2, 3, 4
 _NAME = re.compile(r"[0-9a-f]{16}-([0-9a-f]{16})\.wal")
 
@@ -45,36 +48,46 @@ class LogEnd:
     vote: int = 0
 
 
-def read_log_end(name: str, content: bytes) -> LogEnd:
+def read_log_end(name: str, pieces: Iterable[bytes]) -> LogEnd:
     """Read the last file of a log, up to the first record that is torn or damaged, as etcd's own repair does. Raises
     WalError."""
     found = _NAME.fullmatch(name)
     if not found:
         raise WalError(f"{name!r} is not a file of a write-ahead log")
-    buffer = memoryview(content)
     end = LogEnd(index=int(found[1], 16) - 1)
-    while (following := _after(buffer, end)) is not None:
+    for record, frame_bytes in _records(pieces):
+        if (following := _after(end, record, frame_bytes)) is None:
+            break
         end = following
     if not end.state_term:
         raise WalError(f"{name} has no state of a member")
     return end if end.term else replace(end, term=end.state_term)  # a new file, without an entry yet
 
 
-def _after(buffer: memoryview, end: LogEnd) -> LogEnd | None:
-    """Read one more record; None if there is none that is whole."""
-    frame = int.from_bytes(buffer[end.offset : end.offset + _FRAME_BYTES], "little")
-    length, top = frame & ~(0xFF << 56), frame >> 56
-    start = end.offset + _FRAME_BYTES
-    offset = start + length + (top & 7 if top & 0x80 else 0)
-    if not length or offset > len(buffer):
-        return None
-    record = buffer[start : start + length]
+def _records(pieces: Iterable[bytes]) -> Iterator[tuple[memoryview, int]]:
+    """Yield each whole record, and the size of its frame."""
+    unread = bytearray()
+    for piece in pieces:
+        unread += piece
+        while len(unread) >= _FRAME_BYTES:
+            length, top = int.from_bytes(unread[:7], "little"), unread[7]
+            frame_bytes = _FRAME_BYTES + length + (top & 7 if top & 0x80 else 0)
+            if not 0 < length <= _RECORD_BYTES_MAX:
+                return
+            if frame_bytes > len(unread):
+                break
+            yield memoryview(unread[_FRAME_BYTES : _FRAME_BYTES + length]), frame_bytes
+            del unread[:frame_bytes]
+
+
+def _after(end: LogEnd, record: memoryview, frame_bytes: int) -> LogEnd | None:
+    """The end of the log with one more record; None if that is damaged."""
     try:
         kind, told, data = integer(record, 1), integer(record, 2), nested(record, 3)
         crc = told if kind == _CRC else crc32c(data, end.crc)
         if crc != told:
             return None
-        end = replace(end, offset=offset, crc=crc)
+        end = replace(end, offset=end.offset + frame_bytes, crc=crc)
         if kind == _METADATA:
             return replace(end, cluster_id=f"{integer(data, 2) & 0xFFFF_FFFF_FFFF_FFFF:x}")
         if kind == _ENTRY:

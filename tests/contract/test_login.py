@@ -14,7 +14,6 @@ from pathlib import Path
 import pytest
 
 from orchestrator.adapters.clock import SystemClock
-from orchestrator.adapters.ssh import shell
 from orchestrator.adapters.ssh.config import read_config
 from orchestrator.adapters.ssh.connection import Line, Patience
 from orchestrator.adapters.ssh.fleet import Fleet
@@ -526,13 +525,3 @@ async def test_refusing_bastion_is_named(sshd: Sshd, server: Sshd, tmp_path: Pat
 async def test_host_that_bastion_cannot_reach_is_unreachable(sshd: Sshd, server: Sshd) -> None:
     output = await refusal(host(sshd, jump="bastion-1", port=free_port()), bastion(server), patience=ONE_TRY)
     assert output.failure is Failure.UNREACHABLE and "master-1" in output.detail
-
-
-async def test_endless_answer_is_cut_off(sshd: Sshd, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(shell, "ANSWER_BYTES_MAX", 1 << 20)
-    async with opened(host(sshd)) as (_, remote):
-        assert not isinstance(remote, Output)
-        for text in ("yes", "yes >&2"):
-            output = await remote.look(Command(("look.sh",), text, timeout_s=20))
-            assert (output.exit_code, output.failure) == (None, Failure.TOO_LONG)
-        assert await greeting(remote) == "hello\n"

@@ -8,8 +8,8 @@ from collections.abc import AsyncIterator, Sequence
 from dataclasses import replace
 from functools import partial
 
-from orchestrator.core.model.outcome import Command, Ended, Failure, Outcome, Output, Settled
-from orchestrator.ports import ANSWER_BYTES_MAX, HostError, Progress, Source
+from orchestrator.core.model.outcome import ANSWER_BYTES_MAX, Command, Ended, Failure, Outcome, Output, Settled
+from orchestrator.ports import HostError, Progress, Source
 from tests.sim.acts import FORTUNE, Call, Handed, Misfortune
 from tests.sim.faults import Fate, Fault, Line
 from tests.sim.host import STATE, SimHost

@@ -24,7 +24,7 @@ from orchestrator.adapters.ssh.config import read_config
 from orchestrator.adapters.ssh.known_hosts import HostKeyCheck, fingerprint
 from orchestrator.adapters.ssh.route import Endpoint
 from orchestrator.core.model.outcome import Failure, Output
-from orchestrator.core.timeouts import BEAT_S, CONNECT_S, GOODBYE_S, JOIN_S, UNANSWERED_S
+from orchestrator.core.timeouts import BEAT_S, CONNECT_S, GOODBYE_S, JOIN_S, STALLED_S, UNANSWERED_S
 
 log = logging.getLogger(__name__)
 
@@ -39,7 +39,7 @@ class Patience:
     """How long to wait for a host, in seconds.
 
     ``unanswered_s`` bounds the attempts to reconnect to a host that has answered before; ``join_s`` is how long one
-    request for the end of an act may stay open.
+    request for the end of an act may stay open; ``stalled_s`` how long one piece of a file may take.
     """
 
     connect_timeout_s: float = CONNECT_S
@@ -48,6 +48,7 @@ class Patience:
     keepalive_s: float = BEAT_S
     heartbeat_s: float = BEAT_S
     join_s: int = JOIN_S
+    stalled_s: float = STALLED_S
 
 
 class NoAnswerError(Exception):

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import itertools
 import logging
-from collections.abc import AsyncIterator
 from dataclasses import dataclass
 
 import asyncssh
@@ -15,6 +15,7 @@ from orchestrator.adapters.ssh.command_text import call_line
 from orchestrator.adapters.ssh.connection import NoAnswerError
 from orchestrator.adapters.ssh.ready import Process
 from orchestrator.adapters.ssh.shell import Shell
+from orchestrator.adapters.ssh.streams import last_words
 from orchestrator.core.model.outcome import Ended, Outcome
 from orchestrator.core.runs.markers import Part, parse_part
 from orchestrator.core.timeouts import HASH_S
@@ -98,10 +99,10 @@ class Pusher:
         """
         text = f"{self._functions}\n{call_line('receive', self._target.path, part, offset)}"
         async with self._shell.channel(text) as process:
-            await _stream(process, self._source.chunks(offset), offset, progress)
+            await self._stream(process, offset, progress)
             try:
                 async with asyncio.timeout(HASH_S):
-                    _, stderr = await process.communicate()
+                    stderr = await last_words(process)
             except (asyncssh.Error, OSError) as error:
                 raise self._shell.broken(str(error)) from error
             exit_code = self._shell.exit_code(process)
@@ -110,22 +111,19 @@ class Pusher:
             raise self._shell.broken(f"the receiver ended with {exit_code}")
         return failed(exit_code, stderr) if exit_code else None
 
-
-async def _stream(process: Process, chunks: AsyncIterator[bytes], offset: int, progress: Progress | None) -> None:
-    """Write until the source ends or the host stops listening; its exit status then says why."""
-    async for chunk in chunks:
-        try:
-            process.stdin.write(chunk)
-            await process.stdin.drain()
-        except (asyncssh.Error, OSError):
-            return
-        offset += len(chunk)
-        if progress is not None:
-            progress(offset)
-    try:
-        process.stdin.write_eof()
-    except OSError:
-        return
+    async def _stream(self, process: Process, offset: int, progress: Progress | None) -> None:
+        """Write until the source ends or the host stops listening; its exit status then says why."""
+        async for chunk in self._source.chunks(offset):
+            try:
+                process.stdin.write(chunk)
+                await self._shell.unless_stalled(process.stdin.drain())
+            except (asyncssh.Error, OSError):
+                return
+            offset += len(chunk)
+            if progress is not None:
+                progress(offset)
+        with contextlib.suppress(OSError):
+            process.stdin.write_eof()
 
 
 async def ask_host(

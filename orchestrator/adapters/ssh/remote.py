@@ -17,11 +17,12 @@ from orchestrator.adapters.ssh.connection import NoAnswerError
 from orchestrator.adapters.ssh.push import Pusher, Target
 from orchestrator.adapters.ssh.relay import End
 from orchestrator.adapters.ssh.shell import Shell
+from orchestrator.adapters.ssh.streams import PIECE_BYTES, last_words
 from orchestrator.core.inventory.inventory import Host
-from orchestrator.core.model.outcome import Command, Ended, Failure, Outcome, Output, Settled
+from orchestrator.core.model.outcome import ANSWER_BYTES_MAX, Command, Ended, Failure, Outcome, Output, Settled
 from orchestrator.core.runs.markers import fenced, parse_acted, parse_settle
 from orchestrator.core.timeouts import GRACE_S, SLACK_S
-from orchestrator.ports import ANSWER_BYTES_MAX, HostError, Progress, Source
+from orchestrator.ports import HostError, Progress, Source
 
 log = logging.getLogger(__name__)
 
@@ -46,7 +47,9 @@ class SshRemote:
     async def look(self, command: Command) -> Output:
         words, text = look_words(command)
         try:
-            return await self._shell.ask_again(words, text, as_root=command.as_root, timeout_s=command.timeout_s)
+            return await self._shell.ask_again(
+                words, text, as_root=command.as_root, timeout_s=command.timeout_s, most_bytes=command.most_bytes
+            )
         except NoAnswerError as error:
             detail = error.detail
             if error.failure is Failure.TIMEOUT:
@@ -111,13 +114,12 @@ class SshRemote:
         try:
             async with self._shell.channel(call_line("exec", "cat", "--", path)) as process:
                 process.stdin.write_eof()
-                while chunk := await process.stdout.read(256 * 1024):
+                while chunk := await self._shell.unless_stalled(process.stdout.read(PIECE_BYTES)):
                     most_bytes -= len(chunk)
                     if most_bytes < 0:
                         raise HostError(f"{self.name}: {path} is longer than expected: it is growing, or the host lies")
                     yield chunk
-                stderr = await process.stderr.read()
-                await process.wait_closed()
+                stderr = await self._shell.unless_stalled(last_words(process))
                 exit_code = self._shell.exit_code(process)
         except (NoAnswerError, asyncssh.Error, OSError) as error:
             raise HostError(f"{self.name}: cannot read {path}: {error}") from error

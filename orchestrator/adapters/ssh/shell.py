@@ -7,6 +7,7 @@ import contextlib
 import shlex
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
 from enum import Enum
+from typing import TypeVar
 
 import asyncssh
 
@@ -21,10 +22,10 @@ from orchestrator.adapters.ssh.command_text import (
 from orchestrator.adapters.ssh.connection import Line, NoAnswerError, Patience, is_worth_retrying
 from orchestrator.adapters.ssh.ready import Process, ReadyShells
 from orchestrator.adapters.ssh.sessions import Sessions
+from orchestrator.adapters.ssh.streams import PIECE_BYTES, WORDS_BYTES, TooLongError, last_words, read_marked
 from orchestrator.core.inventory.declared import Sudo
-from orchestrator.core.model.outcome import Failure, Output
+from orchestrator.core.model.outcome import ANSWER_BYTES_MAX, Failure, Output
 from orchestrator.core.timeouts import LOGIN_S
-from orchestrator.ports import ANSWER_BYTES_MAX
 
 MOST_CHANNELS = 8
 READY = 3
@@ -44,10 +45,8 @@ fi
 """
 
 _MOST_BREAKS = 5
-_PIECE_BYTES = 256 << 10
-_MARKED_BYTES = 1 << 20
-"""A greeting is not longer than this."""
 
+T = TypeVar("T")
 AskPassword = Callable[[], Awaitable[str]]
 
 
@@ -124,7 +123,7 @@ class Shell:
             except TimeoutError as error:
                 raise self.broken("the connection no longer answers") from error
             finally:
-                process.close()
+                process.channel.abort()  # `close` would wait for a host that reads nothing
 
     async def _has_begun(self, process: Process, alive_s: float) -> None:
         """Drop what was printed before the script. Raises NoAnswerError if it does not begin within that time."""
@@ -135,8 +134,7 @@ class Shell:
             except TimeoutError as error:
                 raise self._silent() from error
             except asyncio.IncompleteReadError as error:
-                said = error.partial + await process.stderr.read()
-                await process.wait_closed()
+                said = error.partial + await asyncio.wait_for(last_words(process), alive_s)
                 raise self._not_begun(process, said) from error
 
     async def _begin(self, words: Sequence[str], *, as_root: bool = True) -> Process:
@@ -148,7 +146,15 @@ class Shell:
                 process.stdin.write(self._password)
         return process
 
-    async def ask(self, words: Sequence[str], text: bytes = b"", *, as_root: bool = True, timeout_s: float) -> Output:
+    async def ask(
+        self,
+        words: Sequence[str],
+        text: bytes = b"",
+        *,
+        as_root: bool = True,
+        timeout_s: float,
+        most_bytes: int = ANSWER_BYTES_MAX,
+    ) -> Output:
         """Run a command to its end, once. Raises NoAnswerError (unreachable, sudo, or timeout)."""
         async with self._channels:
             ready = await self._ready.take() if as_root else None
@@ -157,52 +163,34 @@ class Shell:
             try:
                 with _errors_as_no_answer(self.line):
                     async with asyncio.timeout(timeout_s):
-                        return await self._answer(process, marked(words, text), alive_s, as_root=as_root)
+                        send(process, marked(words, text))
+                        return await self._answer(process, most_bytes, alive_s, as_root=as_root)
             except TimeoutError as error:
                 what = f"{shlex.join(words[:6])} took longer than {timeout_s:g} s"
                 raise NoAnswerError(Failure.TIMEOUT, f"{self.line.endpoint.name}: {what}") from error
             finally:
                 process.close()
 
-    async def _answer(self, process: Process, text: bytes, alive_s: float | None, *, as_root: bool) -> Output:
-        """Send a command's input and read all that it says, of which the first word must come within ``alive_s``.
+    async def _answer(self, process: Process, most_bytes: int, alive_s: float | None, *, as_root: bool) -> Output:
+        """Read all that a command says. Its first word must come within ``alive_s``.
 
         What stands before its mark is not its own. Without a mark it has not begun: that alone decides, for sudo also
         warns of things that do no harm, such as a host's name that does not resolve.
         """
-        send(process, text)
-        streams = self._read(process.stdout), self._read(process.stderr, alive_s)
+        streams = read_marked(process.stdout, most_bytes), self._errors(process, alive_s)
         (before, answer), (warned, errors) = await asyncio.gather(*streams)
         await process.wait_closed()
         if answer is None:
             raise self._not_begun(process, before + warned, as_root=as_root)
         return Output(self.exit_code(process), answer, errors or b"")
 
-    async def _read(
-        self, stream: asyncssh.SSHReader[bytes], alive_s: float | None = None
-    ) -> tuple[bytes, bytes | None]:
-        """Read a stream to its end: what stands before its mark, and what comes after it, or None without a mark.
-
-        Raises NoAnswerError if a host sends more than anything that is asked for has.
-        """
-        answer = bytearray()
-        while piece := await self._piece(stream, None if answer else alive_s):
-            answer += piece
-            if len(answer) > ANSWER_BYTES_MAX:
-                what = f"its answer has more than {ANSWER_BYTES_MAX >> 20} MiB"
-                raise NoAnswerError(Failure.TOO_LONG, f"{self.line.endpoint.name}: {what}")
-        before, mark, _ = answer[:_MARKED_BYTES].partition(RUNS.encode())
-        if not mark:
-            return bytes(answer), None
-        del answer[: len(before) + len(mark)]  # in place: it may be long
-        return bytes(before), bytes(answer)
-
-    async def _piece(self, stream: asyncssh.SSHReader[bytes], alive_s: float | None) -> bytes:
+    async def _errors(self, process: Process, alive_s: float | None) -> tuple[bytes, bytes | None]:
         try:
             async with asyncio.timeout(alive_s):
-                return await stream.read(_PIECE_BYTES)
+                first = await process.stderr.read(PIECE_BYTES)
         except TimeoutError as error:
             raise self._silent() from error
+        return await read_marked(process.stderr, WORDS_BYTES, first)
 
     def _silent(self) -> NoAnswerError:
         """Drop connections that do not answer."""
@@ -224,12 +212,18 @@ class Shell:
         return NoAnswerError(Failure.LOGIN, f"{self.line.endpoint.name}: no shell for this login: {why}")
 
     async def ask_again(
-        self, words: Sequence[str], text: bytes = b"", *, as_root: bool = True, timeout_s: float
+        self,
+        words: Sequence[str],
+        text: bytes = b"",
+        *,
+        as_root: bool = True,
+        timeout_s: float,
+        most_bytes: int = ANSWER_BYTES_MAX,
     ) -> Output:
         """Run a command like ``ask``, and repeat it over a new connection if one breaks."""
         for _ in range(_MOST_BREAKS):
             try:
-                return await self.ask(words, text, as_root=as_root, timeout_s=timeout_s)
+                return await self.ask(words, text, as_root=as_root, timeout_s=timeout_s, most_bytes=most_bytes)
             except NoAnswerError as error:
                 if not is_worth_retrying(error):
                     raise
@@ -250,6 +244,14 @@ class Shell:
                     raise
             self._sessions.abort()
         raise self.broken(f"no answer to {name}")
+
+    async def unless_stalled(self, piece: Awaitable[T]) -> T:
+        """Wait until one piece of a file has moved. Raises NoAnswerError if that takes too long."""
+        try:
+            async with asyncio.timeout(self.patience.stalled_s):
+                return await piece
+        except TimeoutError as error:
+            raise self.broken(f"no data for {self.patience.stalled_s:g} s") from error
 
     def exit_code(self, process: Process) -> int:
         """Return a process's exit status; 128 + the signal's number as in a shell. Raises NoAnswerError without one."""
@@ -278,6 +280,8 @@ def _errors_as_no_answer(line: Line) -> Iterator[None]:
         yield
     except TimeoutError:
         raise
+    except TooLongError as error:
+        raise NoAnswerError(Failure.TOO_LONG, f"{line.endpoint.name}: {error}") from error
     except (asyncssh.Error, OSError) as error:
         why = str(error) or type(error).__name__
         raise NoAnswerError(Failure.UNREACHABLE, f"{line.endpoint.name}: {why}") from error

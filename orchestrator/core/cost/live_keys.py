@@ -10,9 +10,13 @@ from orchestrator.core import timeouts
 from orchestrator.core.hosts.questions import client_values, read_range
 from orchestrator.core.hosts.view import MasterView
 from orchestrator.core.model.call import Script
+from orchestrator.etcd.members import AnswerError
 
 PAGE_KEYS = 10_000
 """Keys per page. A page takes 2 MB on its host, about 300 kB on the wire, and a tenth of a second of the member."""
+
+KEYS_MAX = 10_000_000
+"""etcd advises 8 GiB at most, and an object takes about a kilobyte or more."""
 
 FIRST_KEY = b"\0"
 """The start of all keys, for etcd."""
@@ -57,3 +61,11 @@ def read_page(stdout: bytes) -> Page:
     keys = tuple((pair.key, pair.mod_revision) for pair in found.kvs)
     further = keys[-1][0] + b"\0" if keys and found.count > len(keys) else None
     return Page(keys, found.revision, further, found.count)
+
+
+def refuse_endless(page: Page, before: int) -> None:
+    """Raise ``AnswerError`` if pages like this one would never end. ``before`` counts the keys of earlier pages."""
+    if before + page.of_keys > KEYS_MAX:
+        raise AnswerError(f"it counts more than {KEYS_MAX:,} keys")
+    if page.further and len(page.keys) != PAGE_KEYS:
+        raise AnswerError(f"a page has {len(page.keys):,} of {PAGE_KEYS:,} keys, but is not the last")

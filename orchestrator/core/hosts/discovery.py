@@ -20,6 +20,9 @@ from orchestrator.etcd.objects import ObjectError
 PAGE_NODES = 50
 """A Node takes up to 50 kB: it lists the images that it has."""
 
+NODES_MAX = 20_000
+"""Kubernetes supports 5,000."""
+
 Members = Mapping[str, Sequence[str]]
 """The peer URLs of each member, by its name."""
 

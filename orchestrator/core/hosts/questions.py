@@ -2,14 +2,11 @@
 
 from __future__ import annotations
 
-import zlib
-
 from orchestrator.core.hosts.http import parse_http
+from orchestrator.core.hosts.packed import unpack
 from orchestrator.core.hosts.view import EtcdConfig
+from orchestrator.core.model.outcome import ANSWER_BYTES_MAX
 from orchestrator.etcd.members import AnswerError, Range, parse_range
-
-_GZIP, _GZIP_WINDOW = b"\x1f\x8b", 31
-_ANSWER_BYTES_MAX = 256 << 20
 
 
 def peer_values(etcd: EtcdConfig) -> dict[str, str]:
@@ -41,19 +38,9 @@ def client_values(etcd: EtcdConfig) -> dict[str, str]:
 
 def read_range(stdout: bytes) -> Range:
     """Parse an answer about keys, packed or not. Raises ``AnswerError`` with the member's own words if it refused."""
-    answer = parse_http(_unpacked(stdout).decode("utf-8", "replace"))
+    answer = parse_http(b"".join(unpack(memoryview(stdout), ANSWER_BYTES_MAX)).decode("utf-8", "replace"))
     if not answer.status:
         raise AnswerError("no answer on its client port")
     if answer.status != 200:
         raise AnswerError(f"its answer is HTTP {answer.status}: {' '.join(answer.body.split())[:200]}")
     return parse_range(answer.body)
-
-
-def _unpacked(stdout: bytes) -> bytes:
-    """Return the decompressed answer; a host without gzip sends it uncompressed."""
-    if not stdout.startswith(_GZIP):
-        return stdout
-    try:
-        return zlib.decompressobj(_GZIP_WINDOW).decompress(stdout, _ANSWER_BYTES_MAX)
-    except zlib.error as error:
-        raise AnswerError(f"its answer is damaged: {error}") from error

@@ -2,21 +2,22 @@
 
 from __future__ import annotations
 
-import zlib
 from base64 import b64encode
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
 from orchestrator.core import timeouts
+from orchestrator.core.hosts.packed import unpack
 from orchestrator.core.hosts.view import EtcdConfig, MasterView
 from orchestrator.core.model.call import Script
 from orchestrator.core.snapshots.backups import BackupFacts
 from orchestrator.core.text import at_utc, count, size
 from orchestrator.errors import RefusedError
+from orchestrator.etcd.members import AnswerError
 from orchestrator.etcd.wal import LogEnd, WalError, commit_newest, read_log_end
 
-_GZIP, _GZIP_WINDOW = b"\x1f\x8b", 31
-_LOG_BYTES_MAX = 256 << 20
+_NAME_BYTES = 255
+LOG_BYTES_MAX = 72 << 20
 """etcd starts a new file after 64 MB, and an entry has a few MB at most."""
 
 
@@ -44,14 +45,13 @@ def look_at_log(etcd: EtcdConfig) -> Script:
 
 def read_candidate(view: MasterView, stdout: bytes) -> Candidate:
     """Parse the answer to that look. Raises WalError."""
-    name, _, content = stdout.partition(b"\n")
-    if content.startswith(_GZIP):
-        try:
-            content = zlib.decompressobj(_GZIP_WINDOW).decompress(content, _LOG_BYTES_MAX)
-        except zlib.error as error:
-            raise WalError(f"its log did not arrive whole: {error}") from error
+    name = stdout[:_NAME_BYTES].partition(b"\n")[0]
     log = name.decode("ascii", "replace")
-    return Candidate(view.host, log, read_log_end(log, content), view.volume.data_written_s)
+    try:
+        end = read_log_end(log, unpack(memoryview(stdout)[len(name) + 1 :], 2 * LOG_BYTES_MAX))
+    except AnswerError as error:
+        raise WalError(f"its log did not arrive whole: {error}") from error
+    return Candidate(view.host, log, end, view.volume.data_written_s)
 
 
 def by_length(candidates: Sequence[Candidate]) -> tuple[Candidate, ...]:

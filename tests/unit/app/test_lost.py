@@ -12,13 +12,13 @@ import pytest
 from orchestrator.adapters.clock import SystemClock
 from orchestrator.app.cluster import Cluster
 from orchestrator.app.history import Known, know_run
-from orchestrator.core.model.outcome import Command, Failure, Output
+from orchestrator.core.model.outcome import ANSWER_BYTES_MAX, Command, Failure, Output
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.plans.leave_out import leave_out
 from orchestrator.distros import KUBLR
 from orchestrator.errors import RefusedError
 from orchestrator.etcd.frozen import canonical_json
-from orchestrator.ports import ANSWER_BYTES_MAX, Remote, Reporter
+from orchestrator.ports import Remote, Reporter
 from tests.facts_text import facts_text
 from tests.unit.builders import RUN, inventory, plan, scripts
 from tests.unit.distros.recordings import recorded
