@@ -40,6 +40,10 @@ workers, {keys:,} keys) through proxies that delay every byte. Load average {loa
 | --: | --: | --: | --: |
 {times}
 
+```
+{ratios}
+```
+
 Round trips that follow one another: {outage} in the outage, {run} in the whole run. By phase, at the
 slowest line:
 
@@ -101,7 +105,14 @@ def page(results: Mapping[tuple[int, float], Mapping[str, Any]], trips: Counter[
         f"| {ms} ms | {loss:.0%} | {it['outage_s']:.1f} s | {it['total_s']:.1f} s |"
         for (ms, loss), it in results.items()
     ]
+    direct_s, slow_s, lossy_s, slowest_s = (results[line]["outage_s"] for line in LINES)
+    ratios = (
+        f"ratio outage-at-150ms-vs-direct-and-1.6s: {slow_s / (direct_s + 1.6):.2f} (goal 1.0)",
+        f"ratio outage-at-600ms-vs-direct-and-6.5s: {slowest_s / (direct_s + 6.5):.2f} (goal 1.0)",
+        f"ratio outage-with-loss-vs-without: {lossy_s / slow_s:.2f} (goal 1.5)",
+    )
     return _PAGE.format(
+        ratios="\n".join(ratios),
         date=datetime.now(UTC).date(),
         keys=KEYS,
         load=os.getloadavg()[0],

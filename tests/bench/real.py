@@ -1,9 +1,14 @@
 """`make bench-real`: the outage of a restore of real Kubernetes, seen from outside, in one run on one cluster.
 
 The contenders: the product, the best known order by hand, the same by Ansible, and the order of a peer's script. They
-take turns, each on a cluster that has moved on since the same backup of 20 MB, ROUNDS times (3). LAYOUT is kubeadm or
-hybrid; the peer knows only the first. A cluster that was up before stays up, with the bench's data. The figures and a
-picture of the product's median round are written to docs/evidence/real.md.
+take turns, each on a cluster that has moved on since the same backup. A cluster that was up before stays up, with the
+bench's data. The figures and a picture of the product's median round are written to docs/evidence/real.md.
+
+    LAYOUT    kubeadm or hybrid; the peer knows only the first
+    ROUNDS    of each contender (3)
+    MASTERS   their number (3)
+    SIZE_MB   of the backup (20)
+    AGAINST   some of: by-hand ansible host-by-host frozen. The last is the product with one master frozen for a minute
 """
 
 from __future__ import annotations
@@ -14,6 +19,7 @@ import secrets
 import sys
 import tempfile
 from collections.abc import Mapping
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
@@ -26,32 +32,36 @@ from tests.bench.real_contenders import (
     by_hand,
     force_and_one_host_after_the_other,
     product,
+    product_with_frozen_master,
 )
-from tests.bench.real_page import ANSIBLE, BY_HAND, OURS, PEER, Round, ratios, table, write
+from tests.bench.real_page import ANSIBLE, BY_HAND, FROZEN, OURS, PEER, SHORT, Round, ratios, table, write
 from tests.bench.turns import play_by_turns
 from tests.lab.commands import LabError, run
 from tests.lab.laptop import Laptop
 from tests.real.cluster import Real
+from tests.real.hosts import Hosts
 from tests.real.images import LAB_FILES
 from tests.real.onlookers import probe
 from tests.real.scene import Scene
 
 NAMESPACE = "bench"
-OBJECTS, OBJECT_BYTES = 40, 500_000
+OBJECT_BYTES = 500_000
 CONTENDERS: dict[str, Contender] = {
     OURS: product,
     BY_HAND: by_hand,
     ANSIBLE: ansible,
     PEER: force_and_one_host_after_the_other,
+    FROZEN: product_with_frozen_master,
 }
-LAYOUTS = {"kubeadm": tuple(CONTENDERS), "hybrid": (OURS, BY_HAND, ANSIBLE)}
+LAYOUTS = {"kubeadm": "by-hand ansible host-by-host", "hybrid": "by-hand ansible"}
+"""What runs against the product, unless AGAINST says it."""
 
 
-def seed(real: Real) -> None:
-    """Create 20 MB of ConfigMaps, or what an earlier try left out. A ConfigMap holds at most 1 MiB."""
+def seed(real: Real, size_mb: int) -> None:
+    """Create ConfigMaps of that size together, or what an earlier try left out. A ConfigMap holds at most 1 MiB."""
     there = real.objects("configmaps")
     real.wait(lambda: _apply(real, {"kind": "Namespace", "metadata": {"name": NAMESPACE}}), "namespace")
-    for number in range(OBJECTS):
+    for number in range(size_mb * 1_000_000 // OBJECT_BYTES):
         name = f"large-{number}"
         data = {"text": secrets.token_hex(OBJECT_BYTES // 2)}
         document = {"kind": "ConfigMap", "metadata": {"name": name, "namespace": NAMESPACE}, "data": data}
@@ -79,7 +89,7 @@ def play(bench: Bench, name: str) -> Round:
     if wrong := [f"{host.name}: {it}" for host in real.hosts.servers for it in scene.differs(host.name)]:
         raise LabError(f"{name} did not bring the backup back:\n" + "\n".join(wrong[:10]))
     assert probed.summary
-    return Round(name, claimed.outage_s, probed.summary)
+    return Round(name, claimed.outage_s, probed.summary, claimed.proof_s)
 
 
 def _cluster() -> Real:
@@ -87,29 +97,32 @@ def _cluster() -> Real:
     real = Real.from_environment()
     if real.layout.name not in LAYOUTS:
         raise LabError(f"no bench for the layout {real.layout.name} (has {', '.join(LAYOUTS)})")
-    return real
+    hosts = Hosts.stacked(int(os.environ.get("MASTERS") or 3))
+    return replace(real, machines=replace(real.machines, hosts=hosts))
 
 
 def main() -> int:
+    size_mb = int(os.environ.get("SIZE_MB") or 20)
     try:
         real = _cluster()
         was_up = real.is_up()
         real.up()
-        seed(real)
-        run(["sh", str(LAB_FILES / "image.sh")])  # one of its images has Ansible's Python
-        ansible_setup.install(real.machines, real.hosts.masters)
+        seed(real, size_mb)
+        against = [SHORT[name] for name in (os.environ.get("AGAINST") or LAYOUTS[real.layout.name]).split()]
+        if ANSIBLE in against:
+            run(["sh", str(LAB_FILES / "image.sh")])  # one of its images has Ansible's Python
+            ansible_setup.install(real.machines, real.hosts.masters)
         with tempfile.TemporaryDirectory() as folder:
             scene = Scene(real)
             scene.prepare(Laptop(Path(folder, "home"), None), Path(folder))
             load_before = load()
-            played = play_by_turns(
-                LAYOUTS[real.layout.name], partial(play, Bench(scene)), int(os.environ.get("ROUNDS", "3"))
-            )
+            played = play_by_turns((OURS, *against), partial(play, Bench(scene)), int(os.environ.get("ROUNDS", "3")))
             size = scene.backup.stat().st_size
     except LabError as error:
         print(f"error: {error}\nnext: make real-down, then make bench-real", file=sys.stderr)
         return 1
-    write(played, real=real, snapshot_bytes=size, load_before=load_before)
+    case = f"{real.layout.name}, {len(real.hosts.masters)} masters, {size_mb} MB" + ", one frozen" * (FROZEN in against)
+    write(played, case, real=real, snapshot_bytes=size, load_before=load_before)
     print(f"{table(played)}\n\n{ratios(played)}")
     if not was_up:
         real.down()

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import json
 import tempfile
+import time
 from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
@@ -16,9 +17,11 @@ from tests.bench.contenders import play_book, warm_shells
 from tests.bench.real_steps import API, DATA, SNAPSHOT, TOOL, restore_words, steps
 from tests.lab.commands import LabError, each, run
 from tests.lab.laptop import Laptop
+from tests.real.faults import FREEZE, Fault, Faults
 from tests.real.scene import Scene
 
 PLAYBOOK = Path(__file__).with_name("real.yml")
+FROZEN_S = 60.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,9 +46,10 @@ class Bench:
 
 @dataclass(frozen=True, slots=True)
 class Claimed:
-    """What a contender tells of itself: its outage, where it measures one."""
+    """What a contender tells of itself: its outage, and the time from the return key to its proof, if it has them."""
 
     outage_s: float | None = None
+    proof_s: float | None = None
 
 
 Contender = Callable[[Bench], Claimed]
@@ -53,11 +57,30 @@ Contender = Callable[[Bench], Claimed]
 
 def product(bench: Bench) -> Claimed:
     """Run `orchestrator restore` as an operator types it."""
-    with tempfile.TemporaryDirectory() as home:
-        ended = Laptop(Path(home), None).run(*bench.scene.restore, "--json", "--quiet")
+    with tempfile.TemporaryDirectory() as home, Laptop(Path(home), None).start(*bench.scene.restore, "--json") as it:
+        began_s = time.monotonic()
+        it.until(" api: ")
+        proof_s, ended = time.monotonic() - began_s, it.end()
     if ended.code != 0:
         raise LabError(str(ended))
-    return Claimed(float(json.loads(ended.out)["outage_s"]))
+    return Claimed(float(json.loads(ended.out)["outage_s"]), proof_s)
+
+
+def product_with_frozen_master(bench: Bench) -> Claimed:
+    """The same with `late_master: quorum`. The last master freezes when phase start begins, and `resume` starts it."""
+    scene, faults = bench.scene, Faults(bench.scene.real)
+    inventory = scene.with_policies("late", {"late_master": "quorum"})
+    with tempfile.TemporaryDirectory() as home:
+        laptop = Laptop(Path(home), None)
+        with laptop.start(*scene.restore_by(inventory)) as process:
+            process.until(" start: ")
+            faults.begin(Fault(FREEZE, scene.real.hosts.masters[-1].name, "start", 0, FROZEN_S))
+            partly = process.end()
+        faults.wait()
+        resumed = laptop.run("resume", "-i", inventory)
+    if (partly.code, resumed.code) != (10, 0):
+        raise LabError(f"{partly}\n{resumed}")
+    return Claimed()
 
 
 def by_hand(bench: Bench) -> Claimed:

@@ -19,8 +19,10 @@ OURS, BY_HAND, ANSIBLE, PEER = (
     "Ansible, the same order",
     "host by host, by force",
 )
+FROZEN = "orchestrator, one master frozen"
+SHORT = {"by-hand": BY_HAND, "ansible": ANSIBLE, "host-by-host": PEER, "frozen": FROZEN}
 STOP_WITHIN_S = 6.0
-GOALS = (("by-hand", BY_HAND, 1.3), ("ansible", ANSIBLE, None), ("host-by-host", PEER, 1.0))
+GOALS = {"by-hand": 1.05, "ansible": 1.0, "host-by-host": 1.0}
 
 _OUTAGE = """`make bench-real LAYOUT={layout}` wrote this section on {date}.
 
@@ -28,7 +30,7 @@ _OUTAGE = """`make bench-real LAYOUT={layout}` wrote this section on {date}.
 | --- | --- |
 | machine | {machine} |
 | load average before the first round, after the last | {load_before}, {load_after} |
-| cluster | {layout}, Kubernetes {kubernetes}, etcd {etcd}: three masters and a worker as containers on that machine |
+| cluster | {layout}, Kubernetes {kubernetes}, etcd {etcd}: the masters and a worker as containers on that machine |
 | snapshot | {snapshot_bytes:,} bytes |
 | rounds | {rounds} of each, by turns, each on a cluster that moved on since the same backup |
 
@@ -60,6 +62,9 @@ it who needs no time to read or type. It claims nothing, keeps no snapshot of th
 nothing down, proves nothing and cannot be resumed. *Ansible* runs the same scripts, one task per
 step: `tests/bench/real.yml`.
 
+*One master frozen* has `late_master: quorum`. The last master stands still for 60 s from the
+beginning of phase start; then `resume` starts it. Its ratio compares the other API servers.
+
 *Host by host, by force* is the order of Oracle MAA's `maak8-etcd-restore.sh` (`oracle-samples/maa`,
 commit 2935c69e): it kills the control plane by SIGKILL, then takes each host in turn: fetches the
 old data, restores on the laptop, sends the data, starts the kubelet.
@@ -69,11 +74,18 @@ old data, restores on the laptop, sends the data, starts the kubelet.
 
 @dataclass(frozen=True, slots=True)
 class Round:
-    """One restore. ``told_s`` is the contender's own figure for the outage, if it has one."""
+    """One restore. ``told_s`` is the contender's own figure for the outage, and ``proof_s`` the time from the
+    return key to its proof, if it has them."""
 
     contender: str
     told_s: float | None
     seen: Summary
+    proof_s: float | None = None
+
+    @property
+    def quorum_s(self) -> float:
+        """How long it took until most API servers were back."""
+        return statistics.median_high(self.seen.away.values())
 
     @property
     def stopped_s(self) -> float:
@@ -94,13 +106,17 @@ def ratios(played: Sequence[Round]) -> str:
     def back(name: str) -> float:
         return _median(played, name, lambda one: one.seen.every_server_s)
 
-    lines = []
-    for name, other, goal in GOALS:
-        if any(one.contender == other for one in played):
-            ratio = f"ratio real-vs-{name}: {back(OURS) / back(other):.2f}"
-            lines.append(f"{ratio} (goal {goal})" if goal else ratio)
-    stopped = _median(played, OURS, lambda one: one.stopped_s)
-    return "\n".join([*lines, f"ratio real-stop-vs-6s: {stopped / STOP_WITHIN_S:.2f} (goal 1.0)"])
+    def quorum(name: str) -> float:
+        return _median(played, name, lambda one: one.quorum_s)
+
+    there = {one.contender for one in played}
+    found = [(f"vs-{it}", back(OURS) / back(SHORT[it]), goal) for it, goal in GOALS.items() if SHORT[it] in there]
+    if FROZEN in there:
+        found.append(("frozen-vs-undisturbed", quorum(FROZEN) / quorum(OURS), 1.2))
+    found.append(("stop-vs-6s", _median(played, OURS, lambda one: one.stopped_s) / STOP_WITHIN_S, 1.0))
+    proof_s = _median(played, OURS, lambda one: one.proof_s or 0.0)
+    found.append(("proof-vs-1.5-outages-and-5s", proof_s / (1.5 * back(OURS) + 5), 1.0))
+    return "\n".join(f"ratio real-{name}: {ratio:.2f} (goal {goal})" for name, ratio, goal in found)
 
 
 def _median(played: Sequence[Round], contender: str, figure: Callable[[Round], float]) -> float:
@@ -130,10 +146,10 @@ def table(played: Sequence[Round]) -> str:
     return "\n".join(rows)
 
 
-def write(played: Sequence[Round], *, real: Real, snapshot_bytes: int, load_before: str) -> None:
-    """Write the layout's section of docs/evidence/real.md, its picture, and how the figures are made."""
+def write(played: Sequence[Round], case: str, *, real: Real, snapshot_bytes: int, load_before: str) -> None:
+    """Write the section of this case in docs/evidence/real.md, its picture, and how the figures are made."""
     ours = sorted((one for one in played if one.contender == OURS), key=lambda one: one.seen.every_server_s)
-    picture = PAGE.with_name(f"real-{real.layout.name}.svg")
+    picture = PAGE.with_name(f"real-{case.replace(',', '').replace(' ', '-').lower()}.svg")
     title = f"A restore of Kubernetes {real.versions.kubernetes}, {real.layout.name}, seen from outside"
     picture.write_text(draw(ours[len(ours) // 2].seen, title))
     text = _OUTAGE.format(
@@ -145,10 +161,10 @@ def write(played: Sequence[Round], *, real: Real, snapshot_bytes: int, load_befo
         kubernetes=real.versions.kubernetes,
         etcd=real.versions.etcd,
         snapshot_bytes=snapshot_bytes,
-        rounds=len([one for one in played if one.contender == BY_HAND]),
+        rounds=len(ours),
         table=table(played),
         ratios=ratios(played),
         picture=picture.name,
     )
-    write_section(f"The outage on {real.layout.name}", text)
+    write_section(f"The outage on {case}", text)
     write_section(METHOD, _METHOD)

@@ -65,6 +65,12 @@ class Hosts:
     servers: tuple[Host, ...] = masters
     workers: tuple[Host, ...] = (Host("worker-1", 21),)
 
+    @classmethod
+    def stacked(cls, count: int) -> Hosts:
+        """That many masters, each with an API server, and a worker."""
+        masters = tuple(Host(f"master-{number}", 10 + number) for number in range(1, count + 1))
+        return cls(masters, masters)
+
     @property
     def control(self) -> tuple[Host, ...]:
         """All that a restore stops."""

@@ -149,9 +149,13 @@ class Scene:
 
     def without_bump(self, restart: str) -> Path:
         """The inventory of an operator who raises no revisions and restarts workers in that way."""
+        return self.with_policies(f"restart-{restart}", {"bump_revision": "off", "workers": {"restart": restart}})
+
+    def with_policies(self, name: str, policies: dict[str, object]) -> Path:
+        """A copy of the inventory with these policies."""
         document = yaml.safe_load(self.real.inventory.read_text())
-        document["policies"] |= {"bump_revision": "off", "workers": {"restart": restart}}
-        path = self.real.inventory.with_name(f"restart-{restart}.yml")
+        document["policies"] |= policies
+        path = self.real.inventory.with_name(f"{name}.yml")
         path.write_text(yaml.safe_dump(document))
         return path
 
