@@ -19,6 +19,7 @@ PHASES = (
 )  # fmt: skip
 GAPS = ("stop", "keep", "commit", "start")
 BETWEEN = {"stop": "keep", "keep": "commit", "commit": "start"}
+HUNG = {"etcd": ("etcd",), "Docker": ("dockerd",), "etcd and both runtimes": ("etcd", "dockerd", "containerd")}
 TAKEN_BACK = {
     "abort": ("commit.putback", "start.services"),
     "rollback": ("down.unit.docker", "commit.swap", "start.services"),
@@ -55,6 +56,11 @@ CASES = {
     "docker hangs": "dockerd on one master stands still for a while when it is to be stopped",
     "dockerd killed": "dockerd on one master is killed in phase stop; its containers outlive it",
     "crash loop": "the etcd container of every master ends as soon as it starts, before the restore",
+    "compromised worker": "a worker has a plan and a claim of its own, and its systemctl prints escape codes",
+    "compromised giver": "the middle master of a transfer sends other bytes, and tries its key for a command",
+    "flooding master": "a master answers every command with bytes without end",
+    **{f"data behind a link, {it}": "one master's data volume is a link to another disk" for it in ("aided", "manual")},
+    **{f"hung {it}": f"SIGSTOP of {it} on one master, before `check`" for it in HUNG},
     "two laptops": "a second laptop wants to restore while the first is at it",
     "two laptops at once": "two laptops begin a restore at the same moment; later, two resume at the same moment",
     "unlock": "the laptop is killed while it claims; another frees the masters, and restores",

@@ -3,7 +3,11 @@
 from __future__ import annotations
 
 import json
+import shutil
 import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -11,6 +15,7 @@ import pytest
 from orchestrator.core.snapshots.backups import ScheduledFacts, read_facts
 from orchestrator.core.snapshots.schedules import calendar, parse_period
 from tests.lab import truth
+from tests.lab.commands import run, wait
 from tests.lab.hosts import MASTERS
 from tests.lab.lab import Lab
 from tests.lab.laptop import Laptop
@@ -81,3 +86,54 @@ def test_a_scheduled_backup_fires_and_is_restored(
     assert lab.range(LATER) == {}
     assert len(truth.hashes(lab)) == 1
     assert backup.path.exists()
+
+
+HEAD, FOLDER = MASTERS[0].name, "/var/backups/daily"
+BACKUP, VERIFY = "orchestrator-backup-lab.service", "orchestrator-verify-lab.service"
+
+
+@contextmanager
+def scheduled(lab: Lab, laptop: Laptop, *options: str) -> Iterator[None]:
+    """Daily backups on the first master: the test starts their units."""
+    command = ("backup", "schedule", "-i", lab.inventory, "--confirm", "lab")
+    done = laptop.run(*command, "--every", "1d", "--on", "1", "--folder", FOLDER, *options)
+    assert done.code == 0, done
+    try:
+        yield
+    finally:
+        laptop.run(*command, "--remove")
+        lab.exec(HEAD, ["rm", "-rf", FOLDER])
+
+
+def test_a_master_verifies_its_backup_and_reports_a_damaged_one(fresh: Lab, laptop: Laptop) -> None:
+    nagios = ("backup", "status", "-i", fresh.inventory, "--nagios")
+    with scheduled(fresh, laptop, "--verify", "7d"):
+        for unit in (BACKUP, VERIFY):
+            fresh.exec(HEAD, ["systemctl", "start", unit])
+        assert fresh.exec(HEAD, ["cat", f"{FOLDER}/.verify.last"]).split()[1:] == ["good"]
+        assert laptop.run(*nagios).code == 0
+        fresh.exec(HEAD, ["sh", "-c", f"truncate -s -512 {FOLDER}/*.db"])
+        assert not fresh.succeeds(HEAD, ["systemctl", "start", VERIFY])
+        warned = laptop.run(*nagios)
+        assert (warned.code, "verif" in warned.out) == (1, True), warned
+
+
+def test_an_encrypted_backup_follows_one_that_lost_power(fresh: Lab, laptop: Laptop, tmp_path: Path) -> None:
+    """The clear text that the power cut has left is gone after the next backup."""
+    key, age = tmp_path / "key.txt", "/usr/local/bin/age"
+    clear = ["find", FOLDER, truth.STATE, "-type", "f", "-size", "+1M", "!", "-name", "*.age"]
+    run(["age-keygen", "-o", str(key)])
+    run(["docker", "cp", str(shutil.which("age")), f"{fresh.container(HEAD)}:{age}.real"])
+    held = f'#!/bin/sh\n[ ! -e /run/hold-age ] || exec sleep 600\nexec {age}.real "$@"\n'
+    fresh.exec(HEAD, ["sh", "-c", f"cat >{age} && chmod 755 {age}"], held.encode())
+    with scheduled(fresh, laptop, "--encrypt-to", run(["age-keygen", "-y", str(key)]).strip()):
+        fresh.exec(HEAD, ["sh", "-c", f"touch /run/hold-age && systemctl start --no-block {BACKUP}"])
+        wait(lambda: fresh.succeeds(HEAD, ["pgrep", "-fx", "sleep 600"]), "the encryption")
+        fresh.reboot(HEAD)
+        fresh.wait_healthy()
+        assert {path.startswith(truth.STATE) for path in fresh.exec(HEAD, clear).split()} == {True}
+        fresh.exec(HEAD, ["systemctl", "start", BACKUP])
+        assert fresh.exec(HEAD, clear) == ""
+        (path,) = fresh.exec(HEAD, ["find", FOLDER, "-name", "*.age"]).split()
+        whole = laptop.run("snapshot", "verify", f"{HEAD}:{path}", "-i", fresh.inventory, "--identity", key)
+        assert whole.code == 0, whole
