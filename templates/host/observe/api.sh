@@ -8,6 +8,7 @@
 {% include "host/lib/facts.sh" %}
 {% include "host/lib/readyz.sh" %}
 {% include "host/lib/api_client.sh" %}
+{% include "host/lib/api_versions.sh" %}
 find_api
 printf %s "$ready" | fact readyz
 [ "$ready" = ok ] || exit 0
@@ -46,15 +47,15 @@ ask "$leases/kube-node-lease/leases?watch=1&timeoutSeconds=$seconds&resourceVers
 watcher=$!
 group=/
 for resource; do
-    if [ "${resource%/*}" != "$group" ]; then
-        group=${resource%/*} base=/api/v1
-        [ -z "$group" ] || base=/apis/$(ask "/apis/$group" | tr -d ' \n' |
-            sed -n 's/.*"preferredVersion":{"groupVersion":"\([^"]*\)".*/\1/p')
-    fi
-    rows "$base/${resource##*/}?limit=1&includeObject=None" >"$folder/list"
+    [ "${resource%/*}" = "$group" ] || group=${resource%/*} versions=$(versions_of "${resource%/*}")
+    for base in $versions; do
+        rows "$base/${resource##*/}?limit=1&includeObject=None" >"$folder/list"
+        status=$(tail -n 1 "$folder/list")
+        [ "$status" = 404 ] || break
+    done
     first=$(grep -c '"cells":' "$folder/list") # with limit=1 there is at most one
     rest=$(grep -o '"remainingItemCount": *[0-9]*' "$folder/list" | tr -dc 0-9)
-    echo "$resource $(tail -n 1 "$folder/list") $((first + ${rest:-0}))"
+    echo "$resource $status $((first + ${rest:-0}))"
 done | fact counts
 expected=$(grep -o '"cells":' "$folder/nodes" | wc -l)
 renewed() { # the names of the leases in the events

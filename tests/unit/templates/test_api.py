@@ -73,7 +73,7 @@ class Api(BaseHTTPRequestHandler):
             "/api/v1/nodes": (self.fakes.nodes_status, _table([[name, said, ""] for name, said in NODES.items()])),
             "/api/v1/secrets": (200, _table([[SECRET, "Opaque", "1"]], more=58)),
             "/api/v1/configmaps": (200, _table([])),
-            "/apis/example.com": (200, {"preferredVersion": {"groupVersion": "example.com/v2", "version": "v2"}}),
+            "/apis/example.com": (200, {"versions": [{"groupVersion": f"example.com/{it}"} for it in ("v3", "v2")]}),
             "/apis/example.com/v2/widgets": (200, _table([["a", "", ""]])),
             NODE_LEASES: (200, _table([["m1", "", ""]], more=1)),
             f"{LEADERS}kube-scheduler": (200, {"kind": "Lease", "metadata": {"resourceVersion": "871"}}),
