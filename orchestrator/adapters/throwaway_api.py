@@ -17,39 +17,19 @@ from http import HTTPStatus
 from pathlib import Path
 
 from orchestrator.adapters.local_socket import free_port
-from orchestrator.adapters.throwaway_etcd import CLIENT, ThrowawayEtcd
+from orchestrator.adapters.throwaway_etcd import ThrowawayEtcd
 from orchestrator.core.hosts.api_calls import JSON, Answer, read_answer
+from orchestrator.core.snapshots.api_rehearsal import (
+    API_SERVER,
+    CERTIFICATES,
+    EGRESS,
+    KEY,
+    NOWHERE,
+    TOKEN,
+    server_options,
+)
 from orchestrator.core.timeouts import ANSWER_S
 from orchestrator.errors import UsageError
-
-NAME = "kube-apiserver"
-_TOKEN, _KEY, _EGRESS, _CERTIFICATES = "token.csv", "accounts.pem", "egress.json", "certificates"
-_NOWHERE = {
-    "apiVersion": "apiserver.k8s.io/v1beta1",
-    "kind": "EgressSelectorConfiguration",
-    "egressSelections": [
-        {
-            "name": "cluster",
-            "connection": {"proxyProtocol": "HTTPConnect", "transport": {"uds": {"udsName": "/dev/null/nowhere"}}},
-        }
-    ],
-}
-_OPTIONS = (
-    f"--etcd-servers={CLIENT}",
-    "--bind-address=127.0.0.1",
-    f"--cert-dir={_CERTIFICATES}",
-    f"--token-auth-file={_TOKEN}",
-    "--anonymous-auth=false",
-    "--authorization-mode=AlwaysAllow",
-    "--service-account-issuer=https://rehearsal",
-    f"--service-account-key-file={_KEY}",
-    f"--service-account-signing-key-file={_KEY}",
-    "--service-cluster-ip-range=10.96.0.0/12",
-    "--endpoint-reconciler-type=none",
-    "--watch-cache=false",
-    "--disable-admission-plugins=MutatingAdmissionWebhook,ValidatingAdmissionWebhook",
-    f"--egress-selector-config-file={_EGRESS}",
-)
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,34 +41,32 @@ class ApiProgram:
     encryption: Path | None
 
 
-def find_api_server(path: Path | None, encryption: Path | None) -> ApiProgram | None:
+def find_api_server(path: Path | None, encryption: Path | None, *, is_needed: bool) -> ApiProgram | None:
     """The given program, or the one on the PATH; None if there is none. Raises UsageError."""
-    found = shutil.which(str(path.absolute()) if path else NAME)
+    found = shutil.which(str(path.absolute()) if path else API_SERVER)
     if not found:
-        if path or encryption:
-            raise UsageError(f"no program {path or NAME}: name it with --kube-apiserver")
+        if is_needed:
+            raise UsageError(f"no program {path or API_SERVER}: name it with --kube-apiserver")
         return None
     told = subprocess.run([found, "--version"], capture_output=True, text=True, check=False, timeout=ANSWER_S)
     return ApiProgram(found, told.stdout.strip().removeprefix("Kubernetes ") or "unknown", encryption)
 
 
 class ThrowawayApi:
-    """The API server of an etcd that runs. It ends with that."""
+    """The API server of an etcd that runs. It ends with that. ``prefix`` is that of the keys."""
 
-    def __init__(self, program: ApiProgram, member: ThrowawayEtcd) -> None:
+    def __init__(self, program: ApiProgram, member: ThrowawayEtcd, prefix: str) -> None:
         import asyncssh  # as large as all else together, and a rehearsal with etcd alone needs no key
 
         self._folder, self._port, token = member.folder, free_port(), secrets.token_urlsafe(32)
         self._connection: http.client.HTTPSConnection | None = None
         self._headers = {"Authorization": f"Bearer {token}"}
         key = asyncssh.generate_private_key("ecdsa-sha2-nistp256").export_private_key("pkcs1-pem").decode()
-        texts = {_TOKEN: f'{token},rehearsal,1,"system:masters"\n', _KEY: key, _EGRESS: json.dumps(_NOWHERE)}
+        texts = {TOKEN: f'{token},rehearsal,1,"system:masters"\n', KEY: key, EGRESS: json.dumps(NOWHERE)}
         for name, text in texts.items():  # the folder is private
             (self._folder / name).write_text(text, encoding="utf-8")
-        options = [*_OPTIONS, f"--secure-port={self._port}"]
-        if program.encryption:
-            options.append(f"--encryption-provider-config={program.encryption.absolute()}")
-        member.start(NAME, (program.path, *options))
+        options = server_options(prefix, str(program.encryption.absolute()) if program.encryption else "")
+        member.start(API_SERVER, (program.path, *options, f"--secure-port={self._port}"))
 
     @property
     def is_ready(self) -> bool:
@@ -104,7 +82,7 @@ class ThrowawayApi:
         try:
             if self._connection is None:
                 context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-                context.load_verify_locations(self._folder / _CERTIFICATES / "apiserver.crt")
+                context.load_verify_locations(self._folder / CERTIFICATES / "apiserver.crt")
                 self._connection = http.client.HTTPSConnection(
                     "127.0.0.1", self._port, timeout=ANSWER_S, context=context
                 )

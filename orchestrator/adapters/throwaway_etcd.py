@@ -21,10 +21,10 @@ from types import TracebackType
 from typing import Self
 
 from orchestrator.adapters.local_socket import SocketConnection
+from orchestrator.core.snapshots.api_rehearsal import CLIENT
 from orchestrator.errors import UsageError
 
 _PEER, _RESTORED, _ENDED, _LOG = "peer:0", "restored", "ended", "log"
-CLIENT = "unix://client:0"
 _LEAVE_S, _ASK_S = 60.0, 60.0
 _SUPERVISOR = f"""
 cd "$1" || exit

@@ -7,7 +7,8 @@ they have left. Once the host has begun, it needs nobody: it ends within its tim
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
+import json
+from dataclasses import replace
 from pathlib import Path
 
 from orchestrator.adapters.snapshot_file import open_snapshot
@@ -16,58 +17,74 @@ from orchestrator.app.cluster import Cluster
 from orchestrator.app.identity import new_attempt
 from orchestrator.app.located import Located
 from orchestrator.app.refusals import refuse_claimed
+from orchestrator.app.rehearsal_programs import Chosen
 from orchestrator.core.inventory.inventory import Role
 from orchestrator.core.model.call import Script
+from orchestrator.core.model.header import Values
 from orchestrator.core.model.outcome import Ended, Outcome, Output
 from orchestrator.core.plans.steps import script_of
 from orchestrator.core.runs.markers import number
+from orchestrator.core.snapshots import api_rehearsal
 from orchestrator.core.snapshots.rehearsal import LOG_BYTES, Rehearsal, read_rehearsal, within_s
 from orchestrator.core.timeouts import MARK_S
 from orchestrator.engine.observe import refuse_silent
-from orchestrator.errors import LockedError, OrchestratorError, RefusedError, UsageError, again
+from orchestrator.errors import LockedError, OrchestratorError, RefusedError, again
+from orchestrator.etcd.contents import Contents, ContentsReader
 from orchestrator.etcd.members import AnswerError
-from orchestrator.ports import Remote
+from orchestrator.etcd.snapshot import SnapshotFacts
+from orchestrator.ports import HostError, Remote
 
 RUN, PREPARE, SERVE, REMOVE = "rehearsal", "rehearse.prepare", "rehearse.serve", "rehearse.remove"
-_ETCD, _TOOLS = "etcd", ("etcdutl", "etcdctl")
 _SETTLE_S = 60.0
 """An earlier rehearsal whose laptop is gone ends by itself; a small one within that time."""
 
 
-def programs_in(folder: Path | None) -> tuple[Path, ...]:
-    """Etcd's programs in a folder of this laptop, which need not run here. Raises UsageError."""
-    if folder is None:
-        return ()
-    tools = [folder / name for name in _TOOLS if (folder / name).is_file()]
-    if not tools or not (folder / _ETCD).is_file():
-        raise UsageError(f"no {_ETCD if tools else _TOOLS[0]} in {folder}: name the folder that has it with --etcd")
-    return folder / _ETCD, tools[0]
-
-
-async def rehearse_on(cluster: Cluster, host: str, source: Located, programs: Sequence[Path]) -> Rehearsal:
-    """Send the file, and ``programs`` if there are any, and have the host serve it. Raises OrchestratorError."""
+async def rehearse_on(cluster: Cluster, host: str, source: Located, chosen: Chosen) -> Rehearsal:
+    """Send the file and the chosen programs, and have the host serve it. Raises OrchestratorError."""
     cluster.reporter.note(f"reading {source.address}")
-    facts = (await asyncio.to_thread(open_snapshot, source.path, allow_unhashed=True)).facts
-    remote, member = await _log_in(cluster, host), await _member(cluster, host)
+    reader = ContentsReader()
+    facts = (await asyncio.to_thread(open_snapshot, source.path, reader, allow_unhashed=True)).facts
+    remote, contents = await _log_in(cluster, host), reader.result()
+    member, own_keys = await _paths(cluster, host)
+    api = _api_values(contents, chosen.encryption.removeprefix(f"{host}:") or own_keys) if chosen.needs_api else {}
     there = _There(cluster, remote, await _settle(remote))
     try:
-        for path in programs:
-            await there.send(path, path.name)
-        needed = {"disk_kb": 2 * facts.size_bytes + LOG_BYTES, "memory_kb": facts.size_bytes + LOG_BYTES}
-        room = {name: str(size_bytes >> 10) for name, size_bytes in needed.items()}
-        await there.act(PREPARE, MARK_S, {**room, "member": member, "brought": tuple(it.name for it in programs)})
+        await _prepare(there, facts, member, chosen)
         await there.send(source.path, "snapshot.db", facts.sha256)
     except BaseException:
         await there.remove()
         raise
-    cluster.reporter.note(f"restoring and serving it on {host}")
-    limit_s = within_s(facts.size_bytes)
-    unhashed = "false" if facts.hashed else "true"
-    said = await there.act(SERVE, 2 * limit_s, {"member": member, "unhashed": unhashed, "seconds": f"{limit_s:.0f}"})
+    cluster.reporter.note(f"restoring and serving it on {host}" + (", with an API server" if api else ""))
+    limit_s = 2 * within_s(facts.size_bytes) + api_rehearsal.READY_S if api else within_s(facts.size_bytes)
+    values = {"member": member, "unhashed": "false" if facts.hashed else "true", "seconds": f"{limit_s:.0f}"}
+    said = await there.act(SERVE, 2 * limit_s, {**values, "options": (), **api})
     try:
-        return read_rehearsal(facts, host, said)
-    except AnswerError as error:
+        found = read_rehearsal(facts, host, said)
+        return replace(found, api=api_rehearsal.read_listed(contents, await there.listed())) if api else found
+    except (AnswerError, HostError) as error:
         raise OrchestratorError(f"{host}: {error}") from error
+
+
+def _api_values(contents: Contents, encryption: str) -> Values:
+    """What a host needs to start an API server, and to list the objects. Raises UsageError if it lacks the keys."""
+    if not encryption:
+        api_rehearsal.refuse_encrypted(contents)
+    return {
+        "resources": " ".join(api_rehearsal.resources_in(contents)),
+        "egress": json.dumps(api_rehearsal.NOWHERE),
+        "options": api_rehearsal.server_options(contents.prefix, encryption),
+    }
+
+
+async def _prepare(there: _There, facts: SnapshotFacts, member: str, chosen: Chosen) -> None:
+    """Send the programs, and have the host check them and its room. Raises OrchestratorError."""
+    programs = chosen.to_send()
+    for name, path in programs.items():
+        await there.send(path, name)
+    memory_bytes = facts.size_bytes + LOG_BYTES + api_rehearsal.MEMORY_BYTES * chosen.needs_api
+    room = {"disk_kb": str((2 * facts.size_bytes + LOG_BYTES) >> 10), "memory_kb": str(memory_bytes >> 10)}
+    api = "yes" if chosen.needs_api else ""
+    await there.act(PREPARE, MARK_S, {**room, "member": member, "api": api, "brought": tuple(programs)})
 
 
 class _There:
@@ -97,6 +114,11 @@ class _There:
         self._refuse(outcome)
         return outcome.log
 
+    async def listed(self) -> str:
+        """What the API server has listed. Raises HostError."""
+        pieces = self._remote.read(f"{self._folder}/steps/{SERVE}/{self._attempt}/listed")
+        return b"".join([piece async for piece in pieces]).decode("utf-8", "replace")
+
     async def remove(self) -> None:
         """Delete what was sent. If that fails, the next rehearsal on this host does it."""
         await self._remote.act(REMOVE, self._attempt, self._cluster.command(Script(file=script_of(REMOVE))))
@@ -119,14 +141,15 @@ async def _log_in(cluster: Cluster, host: str) -> Remote:
     return remote
 
 
-async def _member(cluster: Cluster, host: str) -> str:
-    """Where the etcd of this host has its data; empty if it has none. Raises LockedError if a run holds the host."""
-    if cluster.inventory.host(host).role is not Role.MASTER:
-        return ""
+async def _paths(cluster: Cluster, host: str) -> tuple[str, str]:
+    """Where this host has etcd's data, and its API server's encryption configuration; empty for what it lacks. Raises
+    LockedError if a run holds the host."""
+    if cluster.inventory.host(host).role not in (Role.MASTER, Role.API):
+        return "", ""
     seen = await cluster.observe({host})
     refuse_claimed(seen)
-    config = seen.views[host].member.config
-    return config.member_path if config else ""
+    view = seen.views[host]
+    return view.member.config.member_path if view.member.config else "", view.api.encryption
 
 
 async def _settle(remote: Remote) -> str:

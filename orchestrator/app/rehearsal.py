@@ -12,19 +12,21 @@ from typing import TypeVar
 from urllib.parse import quote
 
 from orchestrator.adapters.snapshot_file import open_snapshot
-from orchestrator.adapters.throwaway_api import NAME as API_SERVER
 from orchestrator.adapters.throwaway_api import ApiProgram, ThrowawayApi
 from orchestrator.adapters.throwaway_etcd import Programs, ThrowawayEtcd, find_programs
 from orchestrator.app.located import LAPTOP, Located
 from orchestrator.app.snapshot_locations import private_spool
 from orchestrator.core.snapshots.api_rehearsal import (
+    API_SERVER,
     NAMES_ONLY,
     PAGE,
+    READY_S,
     ApiRehearsal,
     Listed,
     group_versions,
     judge,
     lists_of,
+    refuse_encrypted,
 )
 from orchestrator.core.snapshots.rehearsal import LOG_BYTES, Rehearsal, within_s
 from orchestrator.core.text import size
@@ -37,8 +39,6 @@ from orchestrator.ports import Reporter
 T = TypeVar("T")
 
 _POLL_S = 0.05
-_READY_S = 300.0
-"""An API server reads all definitions of custom resources before it is ready; on a busy laptop that takes minutes."""
 
 
 def rehearse(source: Located, etcd: Path | None, reporter: Reporter, api: ApiProgram | None = None) -> Rehearsal:
@@ -60,7 +60,7 @@ def rehearse(source: Located, etcd: Path | None, reporter: Reporter, api: ApiPro
     reporter.moved(LAPTOP, total, total)
     found = contents.result()
     if api and not api.encryption:
-        _refuse_encrypted(found)
+        refuse_encrypted(found)
     with private_spool() as spool:
         _refuse_small_disk(spool.path, facts)
         with ThrowawayEtcd(programs, source.path, spool.path / "data", is_hashed=facts.hashed) as member:
@@ -83,12 +83,14 @@ def _list_all(member: ThrowawayEtcd, program: ApiProgram, contents: Contents, re
     """Start an API server, and list every resource. Raises OrchestratorError if it does not become ready."""
     reporter.note(f"starting an API server {program.version}")
     began_s = time.monotonic()
-    api = ThrowawayApi(program, member)
-    _wait(lambda: api.is_ready or None, member, _READY_S, API_SERVER)
+    api = ThrowawayApi(program, member, contents.prefix)
+    _wait(lambda: api.is_ready or None, member, READY_S, API_SERVER)
     ready_s = time.monotonic() - began_s
     reporter.note("listing all objects")
-    paths = [(path, api.ask(path)) for path in group_versions(api.ask("/apis"))]
-    listed = [_list(api, *it) for path, resources in paths for it in lists_of(path, resources)]
+    paths: dict[str, str] = {}
+    for version in group_versions(api.ask("/apis")):
+        paths = dict(lists_of(version, api.ask(version))) | paths  # all versions read the same objects
+    listed = [_list(api, resource, path) for resource, path in paths.items()]
     return judge(contents, listed, program.version, ready_s)
 
 
@@ -125,13 +127,6 @@ def _wait(ask: Callable[[], T | None], member: ThrowawayEtcd, within_s: float, c
             raise OrchestratorError(f"{name} did not serve the snapshot within {within_s:.0f} s: {said()}")
         time.sleep(_POLL_S)
     return answer
-
-
-def _refuse_encrypted(contents: Contents) -> None:
-    """An API server without the keys would never become ready."""
-    if contents.encryption:
-        keys = ", ".join(sorted({f"{it.provider} {it.key}".strip() for it in contents.encryption}))
-        raise UsageError(f"objects are encrypted with {keys}: name the masters' configuration with --encryption-config")
 
 
 def _refuse_small_disk(folder: Path, facts: SnapshotFacts) -> None:

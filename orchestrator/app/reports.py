@@ -1,4 +1,4 @@
-"""Writes the report of a run next to its journal: JSON, HTML and Markdown."""
+"""Writes the report of a run next to its journal, or that of a rehearsal: JSON, HTML and Markdown."""
 
 from __future__ import annotations
 
@@ -7,18 +7,22 @@ import logging
 import os
 from pathlib import Path
 
+from orchestrator import __version__
 from orchestrator.adapters.clock import SystemClock
 from orchestrator.adapters.journal import read_journal
+from orchestrator.adapters.stores.spool import refused
 from orchestrator.adapters.templates import read_templates
 from orchestrator.app.cluster import Cluster
 from orchestrator.app.history import RunState, find_run, newest_run
-from orchestrator.app.identity import run_folder
+from orchestrator.app.identity import laptop, run_folder
 from orchestrator.core.model.plan import Plan
-from orchestrator.core.report.pages import HTML, MARKDOWN, page
+from orchestrator.core.report.pages import HTML, MARKDOWN, page, rehearsal_page
+from orchestrator.core.report.rehearsal import rehearsal_json
 from orchestrator.core.report.run_report import End, Report, make_report, read_report
 from orchestrator.core.runs.markers import number
 from orchestrator.core.runs.status import is_released
 from orchestrator.core.runs.timeline import in_time
+from orchestrator.core.snapshots.rehearsal import Rehearsal
 
 FILES = {"report.html": HTML, "report.md": MARKDOWN}
 DOCUMENT = "report.json"
@@ -73,10 +77,29 @@ def _known(folder: Path, state: RunState) -> Report | None:
 
 
 def write(folder: Path, report: Report) -> Path:
-    """Write the three files, each by a rename and for this user alone; return the HTML page. Raises OSError."""
+    """Write the three files; return the HTML page. Raises OSError."""
     templates = read_templates()
     texts = {DOCUMENT: report.model_dump_json(indent=2)}
     texts |= {name: page(templates, template, report) for name, template in FILES.items()}
+    return _write_files(folder, texts)
+
+
+def write_rehearsal(folder: Path, address: str, found: Rehearsal) -> Path:
+    """Write the three files of a rehearsal; return the HTML page. Raises UsageError."""
+    templates = read_templates()
+    about = {"when": SystemClock().now_utc(), "who": f"{laptop()}, with orchestrator {__version__}"}
+    texts = {DOCUMENT: rehearsal_json(address, found).model_dump_json(indent=2)}
+    for kind in ("html", "md"):
+        texts[f"report.{kind}"] = rehearsal_page(templates, f"report/rehearsal.{kind}", address, found, about)
+    try:
+        folder.mkdir(mode=0o700, parents=True, exist_ok=True)
+        return _write_files(folder, texts)
+    except OSError as error:
+        raise refused(folder, error) from error
+
+
+def _write_files(folder: Path, texts: dict[str, str]) -> Path:
+    """Each by a rename, and for this user alone."""
     for name, text in texts.items():
         part = folder / f".{name}.part"
         part.unlink(missing_ok=True)

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import signal
+from collections.abc import Callable
 from contextlib import ExitStack
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
@@ -14,10 +16,13 @@ from orchestrator.cli.complete import HERE
 from orchestrator.cli.exit import print_json, run_alone, run_command
 from orchestrator.cli.session import opened, read_alone, with_snapshot
 from orchestrator.cli.snapshot import File
-from orchestrator.errors import InterruptedRunError, RefusedError, UsageError, again
+from orchestrator.errors import InterruptedRunError, RefusedError, again
 
 if TYPE_CHECKING:
+    from orchestrator.app.rehearsal_programs import Chosen
     from orchestrator.core.snapshots.rehearsal import Rehearsal
+
+    Show = Callable[[str, Rehearsal], None]
 
 
 def rehearse(
@@ -25,6 +30,7 @@ def rehearse(
     on: Annotated[
         str | None, typer.Option("--on", metavar="HOST", help="Rehearse on this host, with its own etcd.")
     ] = None,
+    api: Annotated[bool, typer.Option("--api", help="Let an API server read all objects, too.")] = False,
     etcd: Annotated[
         Path | None,
         typer.Option("--etcd", metavar="FOLDER", help="Folder with etcd and etcdutl; default: PATH."),
@@ -33,77 +39,87 @@ def rehearse(
         Path | None,
         typer.Option("--kube-apiserver", metavar="FILE", help="API server to list all objects; default: PATH."),
     ] = None,
+    image: Annotated[
+        list[str] | None, typer.Option("--image", metavar="IMAGE", help="Take these programs from an image.")
+    ] = None,
     encryption_config: Annotated[
         str | None,
         typer.Option("--encryption-config", metavar="FILE", help="The masters' encryption configuration."),
+    ] = None,
+    report: Annotated[
+        Path | None, typer.Option("--report", metavar="FOLDER", help="Write a report: HTML, Markdown, JSON.")
     ] = None,
     inventory: options.FileInventory = None,
     identity: options.Identity = None,
     as_json: options.Json = False,
     quiet: options.Quiet = False,
 ) -> None:
-    """Restore a backup into a throw-away etcd, here or on a host. Here an API server can read it, too.
+    """Restore a backup into a throw-away etcd, here or on a host. An API server can read it, too.
 
     Example: orchestrator rehearse backup.db
     """
+    from orchestrator.app.rehearsal_programs import Chosen
+
+    chosen = Chosen(etcd, kube_apiserver, tuple(image or ()), encryption_config or "", api)
+    show = partial(_show, report=report, as_json=as_json)
     if on:
-        if kube_apiserver or encryption_config:
-            run_alone(_refuse_api_server)
-        _rehearse_on(on, file, inventory or Path(HERE), etcd, as_json=as_json, quiet=quiet)
-        return
-
-    def work() -> None:
-        from orchestrator.adapters.throwaway_api import find_api_server
-        from orchestrator.app.rehearsal import rehearse as rehearse_file
-
-        with ExitStack() as files:
-            keys = None
-            if encryption_config:
-                configuration, _ = files.enter_context(read_alone(encryption_config, inventory, quiet=True))
-                keys = configuration.path
-            api = find_api_server(kube_apiserver, keys)
-            source, reporter = files.enter_context(read_alone(file, inventory, quiet=quiet))
-            found = rehearse_file(source, etcd, reporter, api)
-        _print(source.address, found, as_json=as_json)
-
-    run_alone(work)
+        path = inventory or Path(HERE)
+        run_command(partial(_on_host, on, file, path, chosen, show, quiet=quiet), path)
+    else:
+        run_alone(partial(_here, file, inventory, chosen, show, quiet=quiet))
 
 
-def _refuse_api_server() -> None:
-    raise UsageError("an API server reads the backup on this laptop only: leave out --on")
+def _here(file: str, inventory: Path | None, chosen: Chosen, show: Show, *, quiet: bool) -> None:
+    from orchestrator.adapters.throwaway_api import find_api_server
+    from orchestrator.app.rehearsal import rehearse as rehearse_file
+
+    with ExitStack() as files:
+        keys = None
+        if chosen.encryption:
+            configuration, _ = files.enter_context(read_alone(chosen.encryption, inventory, quiet=True))
+            keys = configuration.path
+        source, reporter = files.enter_context(read_alone(file, inventory, quiet=quiet))
+        chosen = files.enter_context(chosen.unpacked(reporter))
+        api = find_api_server(chosen.api_server, keys, is_needed=chosen.needs_api)
+        found = rehearse_file(source, chosen.etcd, reporter, api)
+    show(source.address, found)
 
 
-def _rehearse_on(host: str, file: str, inventory: Path, etcd: Path | None, *, as_json: bool, quiet: bool) -> None:
-    async def work() -> None:
-        import asyncio
+async def _on_host(host: str, file: str, inventory: Path, chosen: Chosen, show: Show, *, quiet: bool) -> None:
+    import asyncio
 
-        from orchestrator.adapters.inventory_file import load_inventory
-        from orchestrator.app.host_rehearsal import programs_in, rehearse_on
-        from orchestrator.app.terminal import last_signal
+    from orchestrator.adapters.inventory_file import load_inventory
+    from orchestrator.app.host_rehearsal import rehearse_on
+    from orchestrator.app.terminal import last_signal
 
-        programs, known = programs_in(etcd), load_inventory(inventory)
-        known.host(host)
-        try:
-            async with with_snapshot(file, opened(known, quiet=quiet, workers_later=True)) as (cluster, source):
+    chosen.refuse_unfit(host)
+    known = load_inventory(inventory)
+    known.host(host)
+    try:
+        async with with_snapshot(file, opened(known, quiet=quiet, workers_later=True)) as (cluster, source):
+            with chosen.unpacked(cluster.reporter) as programs:
                 found = await rehearse_on(cluster, host, source, programs)
-        except asyncio.CancelledError as error:
-            text = f"interrupted; what has begun on {host} ends there, and leaves nothing"
-            raise InterruptedRunError(text, again(), signal_number=last_signal() or signal.SIGINT) from error
-        _print(source.address, found, as_json=as_json)
-
-    run_command(work, inventory)
+    except asyncio.CancelledError as error:
+        text = f"interrupted; what has begun on {host} ends there, and leaves nothing"
+        raise InterruptedRunError(text, again(), signal_number=last_signal() or signal.SIGINT) from error
+    show(source.address, found)
 
 
-def _print(address: str, found: Rehearsal, *, as_json: bool) -> None:
-    """Print the result. Raises RefusedError if it is not good."""
+def _show(address: str, found: Rehearsal, *, report: Path | None, as_json: bool) -> None:
+    """Print the result, and write its report. Raises RefusedError if it is not good."""
     from orchestrator.core.report.rehearsal import rehearsal_json, rehearsal_lines
 
+    lines = list(rehearsal_lines(found))
+    if report:
+        from orchestrator.app.reports import write_rehearsal
+
+        lines.append(("report", str(write_rehearsal(report, address, found))))
     if as_json:
         print_json(rehearsal_json(address, found))
     else:
         from orchestrator.adapters.screen.pieces import print_pairs
         from orchestrator.adapters.screen.reporters import stdout
 
-        print_pairs(stdout(), tuple(rehearsal_lines(found)))
+        print_pairs(stdout(), lines)
     if not found.is_good:
         raise RefusedError(f"{address} is not served as it was saved: take another backup")

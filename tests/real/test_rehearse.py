@@ -9,14 +9,19 @@ from pathlib import Path
 
 import pytest
 
+from orchestrator.core.snapshots.api_rehearsal import PAGE
 from tests import snapshots
+from tests.lab.laptop import Laptop
 from tests.real.build import Versions, build_kubernetes
+from tests.real.cluster import Real
 from tests.real.loopback import ControlPlane
 from tests.real.test_recover import MANIFESTS
 from tests.unit.cli.test_rehearse import environment, left, running, wait_until
 
 PROGRAMS = build_kubernetes(Versions())
 SECRET = "MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5MDE="
+GADGET = "{apiVersion: example.com/v1alpha1, kind: Gadget, metadata: {name: gadget-%d}}\n"
+GADGETS = PAGE + 1
 CONFIGURATION = """\
 apiVersion: apiserver.config.k8s.io/v1
 kind: EncryptionConfiguration
@@ -29,12 +34,19 @@ resources:
 
 @pytest.fixture(scope="module")
 def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """`snapshot.db` of a cluster with encrypted Secrets and a custom resource, and its `encryption.yml`."""
+    """`snapshot.db` of a cluster with encrypted Secrets and a custom resource, and its `encryption.yml`.
+
+    Its keys have another prefix, and one kind is not in the preferred version of its group.
+    """
     folder = tmp_path_factory.mktemp("plane")
     (folder / "encryption.yml").write_text(CONFIGURATION % SECRET)
-    with ControlPlane(folder, PROGRAMS, f"--encryption-provider-config={folder}/encryption.yml") as plane:
+    options = (f"--encryption-provider-config={folder}/encryption.yml", "--etcd-prefix=/other")
+    (folder / "gadgets.yml").write_text("---\n".join(GADGET % number for number in range(GADGETS)))
+    with ControlPlane(folder, PROGRAMS, *options) as plane:
         plane.kubectl("apply", "--server-side", "--force-conflicts", f"--filename={MANIFESTS}/shop.yml")
-        plane.kubectl("wait", "--for=condition=Established", "crd/widgets.example.com")
+        plane.kubectl("apply", f"--filename={MANIFESTS}/gadgets.yml")
+        plane.kubectl("wait", "--for=condition=Established", "crd", "--all")
+        plane.kubectl("create", "--validate=false", f"--filename={folder}/gadgets.yml")
         plane.kubectl("apply", f"--filename={MANIFESTS}/widget.yml")
         plane.snapshot(folder / "snapshot.db")
     return folder
@@ -58,7 +70,7 @@ def test_every_object_is_listed(folder: Path, tmp_path: Path) -> None:
     found = json.loads(ended.stdout)
     assert (found["is_good"], found["api"]["faults"], found["api"]["unread"]) == (True, [], [])
     assert found["api"]["resources"] > 50
-    assert found["api"]["objects"] > 100
+    assert found["api"]["objects"] > GADGETS + 100
 
 
 def test_encrypted_objects_need_the_masters_configuration(folder: Path, tmp_path: Path) -> None:
@@ -76,3 +88,21 @@ def test_nothing_is_left_if_the_command_is_killed(folder: Path, tmp_path: Path) 
     process.wait()
     wait_until(lambda: not any(home.glob("orchestrator-*")))
     wait_until(lambda: f"{folder}/encryption.yml" not in running() and str(home) not in running())
+
+
+def test_host_lists_every_object_with_its_own_api_server(folder: Path, real: Real, laptop: Laptop) -> None:
+    host, keys = real.hosts.servers[-1].name, "/root/encryption.yml"
+    real.machines.write(host, keys, CONFIGURATION % SECRET)
+    own = real.machines.exec(host, ["pgrep", "-x", "kube-apiserver"])
+    etcd = () if real.hosts.servers == real.hosts.masters else ("--etcd", snapshots.BINARIES)
+    options = ("-i", real.inventory, "--on", host, "--api", "--encryption-config", f"{host}:{keys}", *etcd)
+    ended = laptop.run("rehearse", folder / "snapshot.db", *options, "--json")
+    assert ended.code == 0, ended
+    api = json.loads(ended.out)["api"]
+    assert (api["faults"], api["objects"] > GADGETS + 100) == ([], True)
+    assert real.machines.exec(host, ["pgrep", "-x", "kube-apiserver"]) == own
+    assert real.machines.exec(host, ["ls", "/var/lib/orchestrator/rehearsal"]).split() == [
+        "attempt",
+        "reserve",
+        "steps",
+    ]

@@ -9,7 +9,7 @@ from orchestrator.core.checks.bump import AUTO_REVISIONS
 from orchestrator.core.hosts.view import MasterView
 from orchestrator.core.inventory.declared import Restart
 from orchestrator.core.inventory.inventory import Inventory
-from orchestrator.core.model.plan import Estimate, MasterFacts, StrategyName
+from orchestrator.core.model.plan import RESTART_S, Estimate, MasterFacts, StrategyName
 from orchestrator.core.snapshots.locations import OnHost
 from orchestrator.core.text import count, listed, printable
 from orchestrator.core.transfer.chains import LAPTOP
@@ -19,7 +19,6 @@ from orchestrator.etcd.snapshot import SnapshotFacts
 # Measured with three masters on shared disks; chosen rather too slow than too fast.
 COPY_BYTES_PER_S = 100 << 20
 UPLINK_BYTES_PER_S = 50_000_000 // 8
-RESTART_S = 30
 REBOOT_S = 120
 
 

@@ -9,10 +9,12 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from itertools import pairwise
 
-from jinja2 import DictLoader, Environment, StrictUndefined
+from jinja2 import DictLoader, Environment, StrictUndefined, Template
 
 from orchestrator.core.model.step_name import phase_of
+from orchestrator.core.report.rehearsal import rehearsal_lines
 from orchestrator.core.report.run_report import Report, phase_rows
+from orchestrator.core.snapshots.rehearsal import Rehearsal
 from orchestrator.core.text import at_utc, duration
 
 HTML, MARKDOWN = "report/report.html", "report/report.md"
@@ -99,8 +101,7 @@ def _ticks(report: Report, scale: Scale) -> Iterator[tuple[float, str]]:
         yield round(scale.place(attempt.began_s) / WIDTH * 100, 1), at_utc(attempt.began_s)[11:19]
 
 
-def page(templates: Mapping[str, str], name: str, report: Report) -> str:
-    """Render ``HTML`` or ``MARKDOWN``."""
+def _template(templates: Mapping[str, str], name: str) -> Template:
     environment = Environment(
         loader=DictLoader(dict(templates)),
         autoescape=name.endswith(".html"),
@@ -109,8 +110,13 @@ def page(templates: Mapping[str, str], name: str, report: Report) -> str:
         lstrip_blocks=True,
     )
     environment.filters |= {"at_utc": at_utc, "duration": duration, "cell": _cell}
+    return environment.get_template(name)
+
+
+def page(templates: Mapping[str, str], name: str, report: Report) -> str:
+    """Render ``HTML`` or ``MARKDOWN``."""
     scale, bars = timeline(report)
-    return environment.get_template(name).render(
+    return _template(templates, name).render(
         it=report,
         bars=bars,
         hidden=len(report.hosts) - len(bars),
@@ -118,6 +124,30 @@ def page(templates: Mapping[str, str], name: str, report: Report) -> str:
         ticks=list(_ticks(report, scale)),
         phases=phase_rows(report),
     )
+
+
+def rehearsal_page(
+    templates: Mapping[str, str], name: str, address: str, found: Rehearsal, about: Mapping[str, str]
+) -> str:
+    """Render a template for the rehearsal of the file at ``address``. ``about`` are further lines, by their label."""
+    (_, verdict), *lines = rehearsal_lines(found)
+    return _template(templates, name).render(
+        address=address,
+        is_good=found.is_good,
+        verdict=verdict,
+        lines=[*lines, ("sha256", found.snapshot.sha256), *about.items()],
+        bars=_phases(found),
+    )
+
+
+def _phases(found: Rehearsal) -> Iterator[Bar]:
+    phases = [("data", "restore", found.restore_s), ("start", "etcd", found.start_s)]
+    phases += [("after", "API server", found.api.ready_s)] if found.api else []
+    x, whole_s = 0.0, sum(seconds for _, _, seconds in phases) or 1.0
+    for kind, name, seconds in phases:
+        width = seconds / whole_s * WIDTH
+        yield Bar(round(x, 1), round(width, 1), kind, f"{name}, {duration(seconds)}")
+        x += width
 
 
 def _cell(text: object) -> str:

@@ -21,7 +21,7 @@ class Content(Frozen):
 
 class RehearsalDocument(Document):
     """The verdict and the figures of a rehearsal; ``expected`` is what the file promises. ``api`` is null if no API
-    server was asked; ``host`` is empty if it was on the laptop."""
+    server was asked; ``host`` is empty if it was on the laptop. The outages are estimates for a real restore."""
 
     kind: Literal["rehearsal"] = "rehearsal"
     path: str
@@ -35,6 +35,8 @@ class RehearsalDocument(Document):
     size_bytes: int
     restore_s: float
     start_s: float
+    manual_outage_s: int
+    aided_outage_s: int
     api: ApiRehearsal | None
 
 
@@ -53,6 +55,9 @@ def rehearsal_lines(found: Rehearsal) -> Iterator[tuple[str, str]]:
     yield "HashKV", str(answer.hash_kv)
     yield "content", f"{count(facts.live_keys, 'key')}, {size(facts.size_bytes)}"
     yield "time", f"{duration(found.restore_s)} to restore, {duration(found.start_s)} until etcd answered"
+    if found.is_good:
+        manual, aided = duration(found.manual_outage_s), duration(found.aided_outage_s)
+        yield "outage", f"about {manual} in a real restore ({aided} if aided), on masters this fast"
     if found.api:
         yield from _api_lines(found.api)
 
@@ -81,5 +86,7 @@ def rehearsal_json(path: str, found: Rehearsal) -> RehearsalDocument:
         size_bytes=facts.size_bytes,
         restore_s=round(found.restore_s, 1),
         start_s=round(found.start_s, 1),
+        manual_outage_s=round(found.manual_outage_s),
+        aided_outage_s=round(found.aided_outage_s),
         api=found.api,
     )

@@ -2,16 +2,54 @@
 
 from __future__ import annotations
 
+import re
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 
-from orchestrator.core.hosts.api_calls import Answer
-from orchestrator.core.text import count
+from orchestrator.core.hosts.api_calls import Answer, read_answer
+from orchestrator.core.text import count, harmless, whole_number
+from orchestrator.errors import UsageError
 from orchestrator.etcd.api_groups import served_as
 from orchestrator.etcd.contents import Contents
 from orchestrator.etcd.frozen import Frozen
+from orchestrator.etcd.members import AnswerError
 
+CLIENT = "unix://client:0"
+API_SERVER = "kube-apiserver"
+TOKEN, KEY, EGRESS, CERTIFICATES = "token.csv", "accounts.pem", "egress.json", "certificates"
+"""Files in the folder of a rehearsal; templates/host/lib/throwaway_api.sh writes them on a host."""
+NOWHERE = {
+    "apiVersion": "apiserver.k8s.io/v1beta1",
+    "kind": "EgressSelectorConfiguration",
+    "egressSelections": [
+        {
+            "name": "cluster",
+            "connection": {"proxyProtocol": "HTTPConnect", "transport": {"uds": {"udsName": "/dev/null/nowhere"}}},
+        }
+    ],
+}
+"""With this the API server reaches no webhook and no other API server of the real cluster."""
+_OPTIONS = (
+    f"--etcd-servers={CLIENT}",
+    "--bind-address=127.0.0.1",
+    f"--cert-dir={CERTIFICATES}",
+    f"--token-auth-file={TOKEN}",
+    "--anonymous-auth=false",
+    "--authorization-mode=AlwaysAllow",
+    "--service-account-issuer=https://rehearsal",
+    f"--service-account-key-file={KEY}",
+    f"--service-account-signing-key-file={KEY}",
+    "--service-cluster-ip-range=10.96.0.0/12",
+    "--endpoint-reconciler-type=none",
+    "--watch-cache=false",
+    "--disable-admission-plugins=MutatingAdmissionWebhook,ValidatingAdmissionWebhook",
+    f"--egress-selector-config-file={EGRESS}",
+)
+READY_S = 300.0
+"""An API server reads all definitions of custom resources before it is ready; on a busy machine that takes minutes."""
+MEMORY_BYTES = 512 << 20
+"""What an API server without a watch cache takes."""
 PAGE = 500
 """Objects in one answer, as kubectl asks for them."""
 NAMES_ONLY = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1"
@@ -19,6 +57,8 @@ NAMES_ONLY = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1"
 _CHANGING = frozenset(("/events", "coordination.k8s.io/leases", "apiregistration.k8s.io/apiservices"))
 """Resources whose objects the API server itself deletes: expired ones, and APIs that its version does not have."""
 _HOOK, _NOT_STORED = "conversion webhook", "componentstatuses"
+_RESOURCE = re.compile(r"[a-z0-9.-]*/[a-z0-9-]+")
+_STARTED = re.compile(r"([0-9]{1,12}\.[0-9]+) ([0-9]{1,12}\.[0-9]+) Kubernetes (v[0-9A-Za-z.+-]{1,60})")
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,11 +82,45 @@ class ApiRehearsal(Frozen):
     unread: tuple[str, ...] = ()
 
 
+def server_options(prefix: str, encryption: str) -> tuple[str, ...]:
+    """The API server's options but its port. ``encryption`` is the path of that configuration, or empty."""
+    keys = (f"--encryption-provider-config={encryption}",) if encryption else ()
+    return (*_OPTIONS, f"--etcd-prefix={prefix.rstrip('/')}", *keys)
+
+
+def refuse_encrypted(contents: Contents) -> None:
+    """Raises UsageError if objects are encrypted: an API server without the keys would never become ready."""
+    if contents.encryption:
+        keys = ", ".join(sorted({f"{it.provider} {it.key}".strip() for it in contents.encryption}))
+        raise UsageError(f"objects are encrypted with {keys}: name the masters' configuration with --encryption-config")
+
+
+def resources_in(contents: Contents) -> tuple[str, ...]:
+    """`GROUP/RESOURCE` of what the snapshot has, for a host to list. Every cluster has namespaces."""
+    names = {"/namespaces", *(served_as(it.resource) for it in contents.objects)}
+    return tuple(sorted(name for name in names if _RESOURCE.fullmatch(name)))
+
+
+def read_listed(contents: Contents, said: str) -> ApiRehearsal:
+    """Judge the file `listed` of ``rehearse/serve.sh``. Raises AnswerError."""
+    first, *lines = said.strip().split("\n")
+    started = _STARTED.fullmatch(first)
+    if not started:
+        raise AnswerError(f"its list of resources begins with {first[:80]!r}")
+    listed = []
+    for line in lines:
+        resource, status, number, body = (*line.split(" ", 3), "", "", "")[:4]
+        answer = read_answer(whole_number(status), body)
+        if answer.status != 404 and _RESOURCE.fullmatch(resource):
+            listed.append(Listed(resource, whole_number(number), "" if answer.is_good else harmless(answer.message)))
+    return judge(contents, listed, started[3], float(started[2]) - float(started[1]))
+
+
 def group_versions(groups: Answer) -> Iterator[str]:
-    """The path of each API: one version of each group is enough, because all versions read the same objects."""
+    """The path of each API, a group's preferred version first. Some kinds are only in another one."""
     yield "/api/v1"
     for group in groups.body.get("groups", ()):
-        yield f"/apis/{group['preferredVersion']['groupVersion']}"
+        yield from (f"/apis/{version['groupVersion']}" for version in group["versions"])
 
 
 def lists_of(path: str, resources: Answer) -> Iterator[tuple[str, str]]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass
 
+from orchestrator.core.model.plan import RESTART_S
 from orchestrator.core.snapshots.api_rehearsal import ApiRehearsal
 from orchestrator.etcd.members import AnswerError, HashKv, parse_hash_kv
 from orchestrator.etcd.snapshot import SnapshotFacts
@@ -36,6 +37,18 @@ class Rehearsal:
     def is_served(self) -> bool:
         """Whether etcd serves exactly what the file has."""
         return (self.answer.revision, self.answer.hash_kv) == (self.snapshot.revision, self.snapshot.hash_kv)
+
+    @property
+    def manual_outage_s(self) -> float:
+        """An estimate for masters as fast as this machine: the data is restored before the outage, and the members
+        start one after the other."""
+        return RESTART_S + max(1, len(self.snapshot.members)) * self.start_s
+
+    @property
+    def aided_outage_s(self) -> float:
+        """The same if an agent restores, on all masters at once. During the outage the old data is copied, the file is
+        scheduled, and it is restored: each takes about as long."""
+        return RESTART_S + 3 * self.restore_s + self.start_s
 
     @property
     def is_good(self) -> bool:

@@ -2,9 +2,9 @@
 # An etcd of this script's own, in a folder that only root can open. It has no network: its sockets are files there. However
 # the script ends, that etcd ends, too, and the folder is deleted.
 umask 077
-etcd=
+etcd='' client='' # processes; etcd waits for its client, so that ends first
 leave() {
-    [ -z "$etcd" ] || { kill "$etcd" && wait "$etcd"; } 2>/dev/null
+    for process in $client $etcd; do kill "$process" && wait "$process"; done 2>/dev/null
     rm -rf "$folder"
 }
 open_folder() { # FOLDER: what is left there goes first

@@ -1,12 +1,14 @@
 # Deletes what an earlier rehearsal has left here, and checks that this host can carry one.
-# values: disk_kb memory_kb [member] brought...
+# values: disk_kb memory_kb [member] [api] brought...
 #   member    where the etcd of this host has its data, if it has one
-#   brought   the names of etcd's programs that the laptop has just sent, if any
+#   api       not empty if an API server is wanted
+#   brought   the names of the programs that the laptop has just sent, if any
 {% include "host/lib/find_server.sh" %}
+{% include "host/lib/find_api_server.sh" %}
 {% include "host/lib/holder.sh" %}
 cd "$STATE/$RUN" || exit 1
 rm -rf throwaway snapshot.db*
-for name in etcd etcdutl etcdctl; do
+for name in etcd etcdutl etcdctl kube-apiserver; do
     case " $* " in *" $name "*) chmod 700 "$name" ;; *) rm -f "$name" "$name".* ;; esac || exit 1
 done
 for old in steps/*/*; do [ "${old##*/}" = "$ATTEMPT" ] || rm -rf "$old"; done
@@ -17,5 +19,8 @@ enough() { # WHAT FREE_KB NEEDED_KB
 }
 disk=$(df -P -k . | tail -n 1) && set -- $disk && enough "space in $STATE" "$4" "$disk_kb"
 memory=$(grep MemAvailable /proc/meminfo) && set -- $memory && enough memory "$2" "$memory_kb"
-command -v curl >/dev/null || { echo "the program curl is not installed"; exit 1; }
+for name in curl ${api:+openssl}; do
+    command -v "$name" >/dev/null || { echo "the program $name is not installed"; exit 1; }
+done
 find_server . "$member"
+[ -z "$api" ] || find_api_server .

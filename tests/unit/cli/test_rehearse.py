@@ -48,6 +48,25 @@ def test_a_good_snapshot_is_served_as_it_was_saved(path: Path, tmp_path: Path) -
     assert left(home) == []
 
 
+def test_report_has_the_verdict_and_an_estimate_of_the_outage(path: Path, tmp_path: Path) -> None:
+    folder, named = tmp_path / "report", tmp_path / "<b>.db"
+    named.hardlink_to(path)
+    done = subprocess.run(argv(named, "--report", folder), env=environment(tmp_path), capture_output=True, check=True)
+    assert f"{folder}/report.html".encode() in done.stdout
+    found = json.loads((folder / "report.json").read_text())
+    assert found["aided_outage_s"] >= found["manual_outage_s"] > found["start_s"]
+    for name in ("report.html", "report.md"):
+        assert "good: etcd has restored the file" in (folder / name).read_text()
+        assert "in a real restore" in (folder / name).read_text()
+    assert "<b>" not in (folder / "report.html").read_text()
+
+
+def test_keys_are_not_sent_to_a_host(path: Path, tmp_path: Path) -> None:
+    words = argv(path, "--on", "master-1", "--encryption-config", "master-2:/etc/keys.yml")
+    done = subprocess.run(words, env=environment(tmp_path), capture_output=True, text=True, check=False)
+    assert (done.returncode, "--encryption-config master-1:PATH" in done.stderr) == (64, True)
+
+
 def test_a_tool_that_refuses_the_file_is_quoted(path: Path, tmp_path: Path) -> None:
     programs = tmp_path / "programs"
     programs.mkdir()
