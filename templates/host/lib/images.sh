@@ -10,11 +10,12 @@ find_images() {
     done
     case $runtimes in *containerd*) images=$(timeout 5 ctr --namespace k8s.io images ls --quiet 2>/dev/null) || images=unknown ;; esac
 }
-has_image() { # NAME...: whether a runtime has it under one of these names; 2 if none could say
-    found=2
+has_image() { # NAME...: whether a runtime has it under one of these names; 2 if one that may have it does not say
+    found=1
+    [ -n "$runtimes" ] && [ -z "$silent" ] || found=2
     for runtime in $runtimes; do
         "in_$runtime" "$@"
-        case $? in 0) return 0 ;; 1) found=1 ;; esac
+        case $? in 0) return 0 ;; 1) ;; *) found=2 ;; esac
     done
     return "$found"
 }

@@ -4,19 +4,20 @@ node_facts() {
     systemctl show --property=Id,LoadState,ActiveState -- docker.service containerd.service crio.service 2>/dev/null |
         fact runtime_units
     hung=$(
-        hangs docker /run/docker.sock docker info
-        hangs containerd /run/containerd/containerd.sock ctr version
-        hangs crio /run/crio/crio.sock crictl -r unix:///run/crio/crio.sock version
+        hangs docker /run/docker.sock docker info &
+        hangs containerd /run/containerd/containerd.sock ctr version &
+        hangs crio /run/crio/crio.sock crictl -r unix:///run/crio/crio.sock version &
+        wait
     )
     printf %s "$hung" | fact hung_runtimes
     # kubelet's own port for health checks (Kubernetes, KubeletConfiguration, healthzPort)
     ! command -v curl >/dev/null || ! grep -qE '^ *[0-9]+: 0100007F:2808 [0-9A-F]+:[0-9A-F]+ 0A ' /proc/net/tcp ||
         { curl -q --silent --noproxy '*' --max-time 3 http://127.0.0.1:10248/healthz || echo "no answer"; } | fact kubelet_health
 }
-hangs() { # NAME SOCKET QUESTION...: prints NAME if its unit runs and does not answer for 3 s
+hangs() { # NAME SOCKET QUESTION...: prints NAME if its unit runs and does not answer for 7 s: a busy one takes seconds
     name=$1 socket=$2
     shift 2
     [ -S "$socket" ] && command -v "$1" >/dev/null && systemctl is-active --quiet "$name.service" 2>/dev/null || return 0
-    timeout 3 "$@" >/dev/null 2>&1
+    timeout 7 "$@" >/dev/null 2>&1
     case $? in 124 | 143) echo "$name" ;; esac # GNU's timeout, busybox's
 }

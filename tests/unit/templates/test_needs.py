@@ -62,6 +62,15 @@ def test_hung_runtime_is_not_asked_for_images(host: FakeHost) -> None:
     assert (found.missing_images, [call for call in host.calls if call.startswith("ctr")]) == ((), [])
 
 
+def test_image_is_not_missing_if_only_the_other_runtime_answers(host: FakeHost) -> None:
+    """Docker's containerd runs, too, and has none of its images."""
+    with_runtime(host)
+    host.program("systemctl", "echo active && echo active && echo inactive")
+    host.program("docker", "exit 124")  # as if it had taken too long
+    for hung in ("", "docker"):
+        assert read_needs(host.facts("observe/needs.sh", needs="image own:1 own:1", hung=hung)).missing_images == ()
+
+
 def test_each_is_named_with_who_needs_it() -> None:
     flags = (("tls-cert-file", "/pki/a.crt"), ("kubeconfig", "/etc/c.conf"), ("etcd-certfile", "/pki/old.crt"))
     pod = StaticPod("/m/a", Part.API_SERVER, images=("api:1",), flags=flags, files=("/etc/enc.yaml",))
