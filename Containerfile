@@ -1,5 +1,5 @@
 # The orchestrator in a container: see docs/install.md. Run `make release` first.
-FROM docker.io/library/python:3.13-slim
+FROM python:3.13-slim
 
 COPY dist/*.whl tests/constraints.txt /tmp/release/
 RUN set -eu; \
@@ -8,7 +8,8 @@ RUN set -eu; \
     rm -r /tmp/release
 
 # Any user id works: SSH keys are mounted into this home, and what a run writes goes to the mounted folder /work.
-RUN useradd --uid 1000 --create-home operator && chmod 755 /home/operator
+# Debian has a group `operator` already.
+RUN useradd --uid 1000 --no-user-group --create-home operator && chmod 755 /home/operator
 ENV HOME=/home/operator XDG_STATE_HOME=/work/orchestrator-state
 USER operator
 WORKDIR /work

@@ -67,13 +67,16 @@ constraints:
 kubernetes-schema: $(VENV_READY)
 	.venv/bin/python -m tests.schema
 
-# The same commit gives the same bytes. The .pex needs the same Python and the same kind of machine as this one.
+# The same commit gives the same bytes. The .pex runs on Linux with this kind of processor, by each of these Pythons.
+PEX_PYTHONS := 11 12 13 14
+PEX_PLATFORMS = $(foreach minor,$(PEX_PYTHONS),--platform linux_$(shell uname -m)-cp-3.$(minor).0-cp3$(minor))
 release: export SOURCE_DATE_EPOCH = $(shell git log -1 --format=%ct)
 release: $(VENV_READY)
 	rm -rf dist
 	.venv/bin/python -m build --outdir dist
 	.venv/bin/python -m tests.docs.share dist/orchestrator-share.tar.gz
-	.venv/bin/pex --constraints tests/constraints.txt --script orchestrator --output-file dist/orchestrator.pex dist/*.whl
+	.venv/bin/pex --constraints tests/constraints.txt $(PEX_PLATFORMS) --python-shebang '/usr/bin/env python3' \
+		--script orchestrator --output-file dist/orchestrator.pex "$$(echo dist/*.whl)[age]"
 	cd dist && sha256sum -- * >SHA256SUMS
 
 packages:
