@@ -14,7 +14,8 @@ from orchestrator.app.cluster import Cluster
 from orchestrator.app.identity import new_run
 from orchestrator.app.made_snapshot import NoSnapshotError, made_on
 from orchestrator.core import timeouts
-from orchestrator.core.hosts.view import EtcdConfig, MasterView
+from orchestrator.core.hosts.etcd_config import EtcdConfig
+from orchestrator.core.hosts.view import MasterView
 from orchestrator.core.model.call import Script
 from orchestrator.core.plans.steps import script_of
 from orchestrator.core.snapshots.backups import BackupFacts, describe_backup

@@ -13,7 +13,8 @@ from collections.abc import Mapping
 from dataclasses import asdict, replace
 from typing import Any
 
-from orchestrator.core.hosts.view import EtcdConfig, MasterView, MemberView
+from orchestrator.core.hosts.etcd_config import EtcdConfig
+from orchestrator.core.hosts.view import MasterView, MemberView
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.call import Exec
 from orchestrator.core.model.header import Values

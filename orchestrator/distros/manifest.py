@@ -8,8 +8,9 @@ import posixpath
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 
+from orchestrator.core.hosts.etcd_config import EtcdConfig
 from orchestrator.core.hosts.static_pods import Part, StaticPod
-from orchestrator.core.hosts.view import ApiServer, EtcdConfig, MasterView, MemberView
+from orchestrator.core.hosts.view import ApiServer, MasterView, MemberView
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.distros.common import fault, with_port
 from orchestrator.distros.pod import Container, ManifestError, Pod, parse_pod

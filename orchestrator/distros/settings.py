@@ -13,7 +13,8 @@ from itertools import zip_longest
 from types import MappingProxyType
 from urllib.parse import urlsplit
 
-from orchestrator.core.hosts.view import NO_QUOTA_BYTES, QUOTA_BYTES, ApiServer, EtcdConfig, Tls
+from orchestrator.core.hosts.etcd_config import NO_QUOTA_BYTES, QUOTA_BYTES, EtcdConfig, Tls
+from orchestrator.core.hosts.view import ApiServer
 from orchestrator.core.text import whole_number
 
 _SHARED = (

@@ -12,17 +12,9 @@ from functools import cache
 
 from orchestrator.adapters.templates import read_templates
 from orchestrator.core.checks import Method, check_all
+from orchestrator.core.hosts.etcd_config import EtcdConfig, Tls
 from orchestrator.core.hosts.static_pods import Part, StaticPod
-from orchestrator.core.hosts.view import (
-    Disk,
-    EtcdConfig,
-    LiveMember,
-    MachineView,
-    MasterView,
-    MemberView,
-    Tls,
-    VolumeView,
-)
+from orchestrator.core.hosts.view import Disk, LiveMember, MachineView, MasterView, MemberView, VolumeView
 from orchestrator.core.inventory.declared import Policies, Restart, Units, Volumes, VolumesHook, WorkerPolicy
 from orchestrator.core.inventory.inventory import Host, Inventory, Role
 from orchestrator.core.model.plan import Plan, StrategyName

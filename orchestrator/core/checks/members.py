@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
 
+from orchestrator.core.hosts.etcd_config import EtcdConfig
 from orchestrator.core.hosts.network import name_of
-from orchestrator.core.hosts.view import EtcdConfig, LiveMember, MasterView
+from orchestrator.core.hosts.view import LiveMember, MasterView
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.finding import Finding, block, warn
 from orchestrator.core.text import count

@@ -7,7 +7,8 @@ from collections import Counter
 from collections.abc import Iterable, Iterator
 
 from orchestrator.core.checks.options import Method
-from orchestrator.core.hosts.view import Disk, EtcdConfig, MasterView
+from orchestrator.core.hosts.etcd_config import EtcdConfig
+from orchestrator.core.hosts.view import Disk, MasterView
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.finding import Finding, block
 from orchestrator.core.text import quoted

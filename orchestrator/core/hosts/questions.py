@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+from orchestrator.core.hosts.etcd_config import EtcdConfig
 from orchestrator.core.hosts.http import parse_http
 from orchestrator.core.hosts.packed import unpack
-from orchestrator.core.hosts.view import EtcdConfig
 from orchestrator.core.model.outcome import ANSWER_BYTES_MAX
 from orchestrator.etcd.members import AnswerError, Range, parse_range
 

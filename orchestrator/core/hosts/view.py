@@ -8,78 +8,16 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 
+from orchestrator.core.hosts.etcd_config import EtcdConfig
 from orchestrator.core.hosts.etcd_tools import Tool
 from orchestrator.core.hosts.static_pods import StaticPod
 from orchestrator.core.hosts.trust import StartNeeds, Trust
 from orchestrator.core.model.finding import Finding
-from orchestrator.core.text import whole_number
 from orchestrator.core.timeouts import BEAT_S
 from orchestrator.etcd import versions
 
 SILENT_S = 4 * BEAT_S
 """After four missed heartbeats a holder counts as silent. That is not dead: settle and fence keep it harmless."""
-
-QUOTA_BYTES = 2 << 30
-"""etcd's quota for its database, if its configuration has none (etcd 3.4 to 3.7, server/storage/quota.go)."""
-NO_QUOTA_BYTES = 1 << 62
-
-
-@dataclass(frozen=True, slots=True)
-class Tls:
-    """Paths on the master. The keys never leave it."""
-
-    ca: str
-    cert: str
-    key: str
-
-
-@dataclass(frozen=True, slots=True)
-class EtcdConfig:
-    """One member's configuration, from the manifest or unit that starts it.
-
-    ``member_path`` is the folder ``member`` on the host; ``address`` is where the member listens there for its peers,
-    ``client_address`` for questions of clients; ``http_url`` is the URL that answers HTTP, empty if it is the client's;
-    ``aliases`` are addresses by the names that its pod resolves alone, without the host's hosts file; ``owner`` is the
-    user that it runs as, `UID:GID`; ``lists_all`` says that its initial cluster must name every member, not only some;
-    ``program`` is etcd's program on the host, empty if it is in an image; ``join_flags`` are flags that a process of
-    etcd outside its service must share; ``seeks_member`` says that the configuration does not tell ``member_path``, so
-    that the look at the volume must find it. With more data than ``quota_bytes`` the member is read-only.
-    """
-
-    member: str
-    peer_url: str
-    client_url: str
-    initial_cluster: dict[str, str]
-    token: str
-    data: str
-    member_path: str
-    peer_tls: Tls
-    client_tls: Tls
-    address: str
-    client_address: str = "127.0.0.1"
-    http_url: str = ""
-    aliases: dict[str, str] = field(default_factory=dict)
-    image: str = ""
-    wal_dir: str = ""
-    owner: str = "0:0"
-    lists_all: bool = True
-    program: str = ""
-    join_flags: tuple[str, ...] = ()
-    seeks_member: bool = False
-    quota_bytes: int = QUOTA_BYTES
-    forces_new_cluster: bool = False
-
-    @property
-    def election_ms(self) -> int:
-        """Its election timeout."""
-        found = [flag.partition("=")[2] for flag in self.join_flags if flag.startswith("--election-timeout=")]
-        return whole_number(found[0], 1000) if found else 1000
-
-    @property
-    def membership(self) -> dict[str, str]:
-        """What its initial cluster says about today's members: itself alone, if it lists those of the time when it
-        joined."""
-        return self.initial_cluster if self.lists_all else {self.member: self.peer_url}
 
 
 @dataclass(frozen=True, slots=True)

@@ -7,7 +7,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Protocol, TypeVar
 
-from orchestrator.core.hosts.view import EtcdConfig, MasterView
+from orchestrator.core.hosts.etcd_config import EtcdConfig
+from orchestrator.core.hosts.view import MasterView
 from orchestrator.core.inventory.inventory import Host, Inventory
 
 

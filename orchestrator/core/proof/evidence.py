@@ -14,10 +14,10 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from enum import StrEnum
 
+from orchestrator.core.hosts.etcd_config import EtcdConfig
 from orchestrator.core.hosts.facts import parse_facts
 from orchestrator.core.hosts.http import parse_http
 from orchestrator.core.hosts.questions import client_values, peer_values
-from orchestrator.core.hosts.view import EtcdConfig
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.cost import MASTERS, NODES, ResourceCount
 from orchestrator.core.model.plan import MasterFacts

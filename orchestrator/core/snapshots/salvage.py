@@ -7,8 +7,9 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
 from orchestrator.core import timeouts
+from orchestrator.core.hosts.etcd_config import EtcdConfig
 from orchestrator.core.hosts.packed import unpack
-from orchestrator.core.hosts.view import EtcdConfig, MasterView
+from orchestrator.core.hosts.view import MasterView
 from orchestrator.core.model.call import Script
 from orchestrator.core.snapshots.backups import BackupFacts
 from orchestrator.core.text import at_utc, count, size

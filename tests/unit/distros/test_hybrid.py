@@ -8,8 +8,9 @@ from dataclasses import replace
 import pytest
 
 from orchestrator.core.checks import check_all
+from orchestrator.core.hosts.etcd_config import Tls
 from orchestrator.core.hosts.etcd_tools import Tool, ToolPlace
-from orchestrator.core.hosts.view import ApiServer, MasterView, Tls
+from orchestrator.core.hosts.view import ApiServer, MasterView
 from orchestrator.core.inventory.declared import Restart
 from orchestrator.core.inventory.inventory import Host, Inventory, Role
 from orchestrator.core.model.call import Script

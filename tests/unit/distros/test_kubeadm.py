@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from pathlib import Path
 
+from orchestrator.core.hosts.etcd_config import EtcdConfig, Tls
 from orchestrator.core.hosts.etcd_tools import Tool, ToolPlace
-from orchestrator.core.hosts.view import EtcdConfig, MasterView, Tls
+from orchestrator.core.hosts.view import MasterView
 from orchestrator.core.inventory.inventory import Host, Role
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.plan import Order, Step

@@ -6,7 +6,8 @@ from dataclasses import replace
 
 import pytest
 
-from orchestrator.core.hosts.view import ApiServer, Claim, Disk, EtcdConfig, MasterView, Tls
+from orchestrator.core.hosts.etcd_config import EtcdConfig, Tls
+from orchestrator.core.hosts.view import ApiServer, Claim, Disk, MasterView
 from orchestrator.core.inventory.declared import Units
 from orchestrator.core.inventory.inventory import Host, Role
 from orchestrator.distros import DISTROS, KUBLR

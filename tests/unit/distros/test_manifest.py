@@ -7,8 +7,9 @@ from typing import Any
 import pytest
 import yaml
 
+from orchestrator.core.hosts.etcd_config import NO_QUOTA_BYTES, QUOTA_BYTES, EtcdConfig, Tls
 from orchestrator.core.hosts.questions import client_values
-from orchestrator.core.hosts.view import NO_QUOTA_BYTES, QUOTA_BYTES, ApiServer, EtcdConfig, Tls
+from orchestrator.core.hosts.view import ApiServer
 from orchestrator.distros.manifest import parse_manifest, read_api
 from orchestrator.distros.pod import ManifestError
 from orchestrator.distros.static_pods import read_pods

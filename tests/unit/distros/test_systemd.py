@@ -6,8 +6,9 @@ from pathlib import Path
 
 import pytest
 
+from orchestrator.core.hosts.etcd_config import EtcdConfig, Tls
 from orchestrator.core.hosts.etcd_tools import Tool, ToolPlace
-from orchestrator.core.hosts.view import ApiServer, EtcdConfig, MasterView, Tls
+from orchestrator.core.hosts.view import ApiServer, MasterView
 from orchestrator.core.inventory.declared import Restart, Units
 from orchestrator.core.inventory.inventory import Host, Role
 from orchestrator.core.model.call import Exec, Script

@@ -10,7 +10,8 @@ import pytest
 
 from orchestrator.adapters.snapshot_file import open_snapshot
 from orchestrator.core.cost.live_keys import FIRST_KEY, page_look, read_page
-from orchestrator.core.hosts.view import EtcdConfig, MasterView
+from orchestrator.core.hosts.etcd_config import EtcdConfig
+from orchestrator.core.hosts.view import MasterView
 from orchestrator.core.model.plan import MasterFacts
 from orchestrator.core.model.restored import restored_from
 from orchestrator.core.proof.evidence import Census, MemberEvidence, holds_look, read_member
