@@ -26,7 +26,6 @@ class EtcdKublr:
     """Implements ``distros.pair.EtcdPart``."""
 
     aided = True
-    staggers = False  # the agent starts runtime and kubelet first, which takes several seconds on each master
 
     def values(self, host: Host) -> Values:
         return {"manifests": host.paths.manifests, "agent": host.paths.kublr}

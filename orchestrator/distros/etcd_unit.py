@@ -26,6 +26,7 @@ from orchestrator.distros.settings import (
     certificates_in,
     environment_settings,
     etcd_config,
+    flag_settings,
     flags,
     required,
 )
@@ -136,7 +137,7 @@ def _settings(
         raise SettingsError(f"{unit} starts {' '.join(argv[:1])}, not etcd itself: its settings cannot be read")
     if service.root not in ("", "/"):
         raise SettingsError(f"{unit} has RootDirectory={service.root}: its paths are not those of the host")
-    words = dict(flags(argv[1:]))
+    words = flag_settings(flags(argv[1:]))
     config = words.get("config-file") or service.environment.get("ETCD_CONFIG_FILE", "")
     if not config:
         from_environment = environment_settings(service.environment.items())

@@ -29,9 +29,6 @@ class EtcdPart(Protocol):
     aided: bool
     """Whether a vendor's agent can do the restore."""
 
-    staggers: bool
-    """Whether members start one after the other."""
-
     def values(self, host: Host) -> Values:
         """Return the values that `observe/host.sh` needs to find this master's etcd."""
         ...
@@ -131,10 +128,6 @@ class Pair:
     @property
     def api_apart(self) -> bool:
         return self.control.api_apart
-
-    @property
-    def staggers(self) -> bool:
-        return self.etcd.staggers
 
     @property
     def controller_ports(self) -> tuple[int, ...]:

@@ -15,7 +15,7 @@ from typing import Any
 from orchestrator.core.hosts.static_pods import Part
 from orchestrator.distros.command import SHELLS, on_host, programs, script_of
 from orchestrator.distros.host_yaml import read_documents
-from orchestrator.distros.settings import SettingsError, Words, environment_settings, flags
+from orchestrator.distros.settings import SettingsError, Words, environment_settings, flag_settings, flags
 
 ManifestError = SettingsError
 
@@ -46,7 +46,7 @@ class Container:
     @property
     def settings(self) -> dict[str, str]:
         """Etcd's settings: its variables, and its flags, which win."""
-        return environment_settings(self.environment.items()) | dict(self.flags)
+        return environment_settings(self.environment.items()) | flag_settings(self.flags)
 
     @property
     def part(self) -> Part | None:

@@ -49,6 +49,12 @@ def flags(words: Sequence[str]) -> Words:
     return tuple(found)
 
 
+def flag_settings(words: Words) -> dict[str, str]:
+    """Turn etcd's flags into its settings. The last flag of a name counts, but feature gates add up."""
+    gates = [value for name, value in words if name == "feature-gates"]
+    return dict(words) | ({"feature-gates": ",".join(gates)} if gates else {})
+
+
 def environment_settings(variables: Iterable[tuple[str, str]]) -> dict[str, str]:
     """Turn etcd's environment variables into the names of its flags."""
     return {
@@ -93,7 +99,8 @@ def etcd_config(
         wal_dir=_wal_dir(on_host(settings.get("wal-dir", "")), member_path),
         owner=owner,
         quota_bytes=_quota(settings.get("quota-backend-bytes", "")),
-        forces_new_cluster=settings.get("force-new-cluster", "").lower() in ("true", "t", "1"),
+        forces_new_cluster=_is_true(settings.get("force-new-cluster", "")),
+        checks_peers=_checks_peers(settings),
         join_flags=tuple(f"--{name}={settings[name]}" for name in _SHARED if settings.get(name)),
     )
 
@@ -149,6 +156,18 @@ def _peer_url(settings: Mapping[str, str], path: str) -> str:
     if not _PEER_URL.fullmatch(url):
         raise SettingsError(f"{path}: {url!r} is not the URL of a peer")
     return url
+
+
+def _is_true(text: str) -> bool:
+    return text.strip().lower() in ("true", "t", "1")
+
+
+def _checks_peers(settings: Mapping[str, str]) -> bool:
+    """Whether the check for corruption at the start is on: by a flag until etcd 3.6, by a feature gate from then on.
+    No version has it by default (etcd 3.6, server/features/etcd_gate.go); kubeadm and kubespray set it."""
+    gates = dict(gate.strip().partition("=")[::2] for gate in settings.get("feature-gates", "").split(","))
+    gate = gates.get("InitialCorruptCheck") or gates.get("AllAlpha", "")
+    return _is_true(gate) or _is_true(settings.get("experimental-initial-corrupt-check", ""))
 
 
 def _quota(text: str) -> int:

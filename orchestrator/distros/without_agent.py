@@ -12,7 +12,6 @@ class WithoutAgent:
     """Part of ``distros.pair.EtcdPart``."""
 
     aided = False
-    staggers = True
 
     def take_snapshot(self, host: Host, view: MasterView) -> Script:
         return common.save(view)

@@ -29,12 +29,6 @@ class Distro(Protocol):
         ...
 
     @property
-    def staggers(self) -> bool:
-        """Whether members start one after the other. Members that check one another at start wait for those that
-        start at the same time (etcd 3.5, server/etcdserver/corrupt.go, InitialCheck)."""
-        ...
-
-    @property
     def controller_ports(self) -> tuple[int, ...]:
         """The ports of controller-manager and scheduler, if they are stopped separately from the runtime."""
         ...

@@ -31,6 +31,7 @@ class EtcdConfig:
     ``program`` is etcd's program on the host, empty if it is in an image; ``join_flags`` are flags that a process of
     etcd outside its service must share; ``seeks_member`` says that the configuration does not tell ``member_path``, so
     that the look at the volume must find it. With more data than ``quota_bytes`` the member is read-only.
+    ``checks_peers`` says that it compares its data with the others' before it answers any of them.
     """
 
     member: str
@@ -55,6 +56,7 @@ class EtcdConfig:
     seeks_member: bool = False
     quota_bytes: int = QUOTA_BYTES
     forces_new_cluster: bool = False
+    checks_peers: bool = False
 
     @property
     def election_ms(self) -> int:

@@ -12,14 +12,14 @@ from orchestrator.core.hosts.questions import client_values, peer_values
 from orchestrator.core.hosts.view import MasterView
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.call import Exec, Script
-from orchestrator.core.model.plan import Judge, Look, Order, Phase, Probe, Step, StrategyName, ToolFile
+from orchestrator.core.model.plan import Judge, Look, Phase, Probe, Step, StrategyName, ToolFile
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.plans.aided import Aided
 from orchestrator.core.plans.manual import Manual
 from orchestrator.core.plans.master import ApiHost, Master, api_hosts_of, masters_of
 from orchestrator.core.plans.resolve import resolve_phase
 from orchestrator.core.plans.safeguard import safeguard_phase
-from orchestrator.core.plans.services import Services, api_host_steps, release_order, start_member
+from orchestrator.core.plans.services import Services, api_host_steps, release_order, start_member, start_order
 from orchestrator.core.plans.steps import (
     all_of,
     call_step,
@@ -180,7 +180,7 @@ class Restore:
             wait_s=timeouts.PROVEN_WAIT_S,
             expect=self._expect,
         )
-        order = Order.STAGGERED if self.distro.staggers else Order.PARALLEL
+        order = start_order(self.masters)
         return make_phase(
             PhaseName.START, tuple(steps), order=order, barrier=barrier, note=late_note(self.inventory, self.strategy)
         )

@@ -200,6 +200,12 @@ class Services:
         yield script_step(StepName.RELEASE_HOLD, machine, "remove the drop-ins", values, rerunnable=True)
 
 
+def start_order(masters: Iterable[Master]) -> Order:
+    """In which order members start. Those that check one another wait for each that starts at the same time, 7 s or
+    more (etcd 3.5, server/etcdserver/corrupt.go, InitialCheck): they start one after the other."""
+    return Order.STAGGERED if any(master.etcd.checks_peers for master in masters) else Order.PARALLEL
+
+
 def start_member(start: Step, master: Master, admitted: Script | None) -> Iterable[Step]:
     """The steps that start a member when it is its turn. If kubelet runs it as a pod, only the manifest waits for the
     turn: kubelet needs a second or two until it looks for manifests."""

@@ -16,6 +16,7 @@ spec:
     - --cert-file=/etc/kubernetes/pki/etcd/server.crt
     - --client-cert-auth=true
     - --data-dir=/var/lib/etcd
+    - --experimental-initial-corrupt-check=true
     - --initial-advertise-peer-urls=https://@ADDRESS@:2380
     - --initial-cluster=@INITIAL_CLUSTER@
     - --initial-cluster-state=@STATE@

@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from pathlib import Path
+
+import pytest
 
 from orchestrator.core.hosts.etcd_config import EtcdConfig, Tls
 from orchestrator.core.hosts.etcd_tools import Tool, ToolPlace
@@ -59,6 +62,7 @@ def test_a_member_as_kubeadm_writes_it() -> None:
         address="10.30.0.12",
         image="etcd-distroless:3.5.1",
         lists_all=False,
+        checks_peers=True,
         join_flags=(
             "--listen-peer-urls=https://10.30.0.12:2380",
             "--advertise-client-urls=https://10.30.0.12:2379",
@@ -91,8 +95,10 @@ def test_what_cannot_be_restored_is_told() -> None:
     )
 
 
-def planned() -> Restore:
+def planned(*, checks_peers: bool = True) -> Restore:
     cluster, views = builders.inventory(), builders.masters()
+    assert (etcd := views["master-2"].member.config)
+    views["master-2"] = altered(views["master-2"], config=replace(etcd, checks_peers=checks_peers))
     tool = Tool(ToolPlace.RUNNING, "/usr/local/bin/etcdutl", "3.5.1")
     views = {
         name: altered(view, tools=(tool,), units={"kublr-kubelet.service": "active"}) for name, view in views.items()
@@ -124,5 +130,24 @@ def test_pods_go_together_and_come_back_tier_by_tier() -> None:
     assert down == ended, "kubelet ends the containers before it is stopped"
 
 
-def test_members_start_one_after_the_other() -> None:
-    assert {phase.name: phase.order for phase in planned().phases()}[PhaseName.START] is Order.STAGGERED
+@pytest.mark.parametrize(("checks_peers", "order"), [(True, Order.STAGGERED), (False, Order.PARALLEL)])
+def test_members_start_one_after_the_other_if_one_checks_its_peers(checks_peers: bool, order: Order) -> None:
+    assert {phase.name: phase.order for phase in planned(checks_peers=checks_peers).phases()}[PhaseName.START] is order
+
+
+@pytest.mark.parametrize(
+    ("flags", "checks_peers"),
+    [
+        ("--experimental-initial-corrupt-check", True),
+        ("--experimental-initial-corrupt-check=False", False),
+        ("--feature-gates=StopGRPCServiceOnDefrag=true,InitialCorruptCheck=true", True),
+        ("--feature-gates=InitialCorruptCheck=true --feature-gates=CompactHashCheck=true", True),
+        ("--feature-gates=AllAlpha=true", True),
+        ("--feature-gates=AllAlpha=true,InitialCorruptCheck=false", False),
+        ("--log-level=warn", False),
+    ],
+)
+def test_check_at_the_start_is_read_from_flag_or_gate(flags: str, checks_peers: bool) -> None:
+    text = manifest().replace("--experimental-initial-corrupt-check=true", "\n    - ".join(flags.split()))
+    assert (etcd := read({"etcd.yaml": text}).member.config)
+    assert etcd.checks_peers is checks_peers

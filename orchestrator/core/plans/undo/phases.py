@@ -132,7 +132,7 @@ def start_steps(
         rerunnable=True,
     )
     yield from start_member(start, master, undone.distro.admit(master.host, master.view, _withdrawn_by(undone)))
-    if undone.distro.staggers and phase is PhaseName.START:
+    if undone.order is Order.STAGGERED and phase is PhaseName.START:
         title = "let the next master start once this one answers on its peer port"
         yield script_step(StepName.START_ANSWERS, master, title, peer_values(master.etcd), rerunnable=True)
 

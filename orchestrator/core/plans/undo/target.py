@@ -16,7 +16,7 @@ from orchestrator.core.model.plan import RESTART_S, Estimate, Order, Phase, Plan
 from orchestrator.core.model.step_name import PhaseName, StepName, phase_of, step_name
 from orchestrator.core.plans.master import ApiHost, Master, api_hosts_of, masters_of
 from orchestrator.core.plans.restore import Restore, strategy_of
-from orchestrator.core.plans.services import Services, units_of
+from orchestrator.core.plans.services import Services, start_order, units_of
 from orchestrator.core.plans.steps import equal, folder_of, look
 from orchestrator.core.plans.summary import UPLINK_BYTES_PER_S, estimate, never_start
 from orchestrator.core.text import listed
@@ -84,7 +84,7 @@ class Undone:
     @property
     def order(self) -> Order:
         """In which order its masters start."""
-        return Order.STAGGERED if self.distro.staggers else Order.PARALLEL
+        return start_order(self.masters)
 
     @property
     def pause_answered(self) -> bool:
