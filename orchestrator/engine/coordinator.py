@@ -239,8 +239,10 @@ class Coordinator:
         self._check_stop()
         if verdict.answer is not Answer.YES:
             raise shut(phase.name, verdict, self.plan.run)
+        if phase.name is PhaseName.STOP:
+            self.result.etcd_down_at_s = now
         if phase.name is PhaseName.START:
-            self.result.proof = verdict.details
+            self.result.proof, self.result.etcd_up_at_s = verdict.details, now
             await self._late.record()
 
     def _log(self, kind: str, **fields: object) -> None:

@@ -53,6 +53,7 @@ def test_restore_after_loss(large: Lab, laptop: Laptop, tmp_path: Path) -> None:
     print(f"RssAnon at most {process.most_anonymous_kib / 1000:.0f} MB")
     assert 0 < process.most_anonymous_kib < MOST_ANONYMOUS_KIB
     result = json.loads(ended.out)
+    assert 0 < result["etcd_outage_s"] < result["outage_s"]
     print(f"outage {result['outage_s']:.1f} s, total {result['total_s']:.1f} s")
     expected = result["expected"]
     assert (expected["revision"], expected["hash_kv"]) == (backup.revision, str(backup.hash))

@@ -51,13 +51,15 @@ class ResultDocument(Document):
     earlier attempt proved the members. ``evidence`` is the content of a restored cluster, null for other runs. ``api``
     is what the API servers serve, null if the run asks none; without ``failures`` it is proven as far as it was
     asked. ``old_pods`` are the pods by host that watch with old revisions, if the run does not bump the revision.
-    ``report`` is the path of its HTML page on this laptop."""
+    ``report`` is the path of its HTML page on this laptop. ``etcd_outage_s`` is the part of the outage without etcd,
+    null if an earlier attempt stopped it."""
 
     kind: Literal["result"] = "result"
     cluster: str
     run: str
     plan_sha256: str
     outage_s: float | None
+    etcd_outage_s: float | None = None
     paused_s: float
     dwell_s: float
     total_s: float

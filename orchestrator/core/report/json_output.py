@@ -83,6 +83,7 @@ def result_json(
         plan_sha256=plan.sha256,
         outage_s=result.outage_s,
         paused_s=result.paused_s,
+        etcd_outage_s=result.etcd_outage_s,
         dwell_s=result.dwell_s,
         total_s=total_s,
         members={fact.host: fact.member for fact in plan.facts},

@@ -146,7 +146,8 @@ def _verdict(plan: Plan, result: Result) -> str:
 def _outage(plan: Plan, result: Result) -> str:
     if result.outage_s is None:
         return "unknown: an earlier attempt stopped the services"
-    apart = [f"{duration(result.dwell_s)} of it fixed waits"] if result.dwell_s else []
+    apart = [f"{duration(result.etcd_outage_s)} without etcd"] if result.etcd_outage_s else []
+    apart += [f"{duration(result.dwell_s)} of it fixed waits"] if result.dwell_s else []
     apart += [f"{duration(result.paused_s)} for the persistent volumes not counted"] if round(result.paused_s) else []
     api = plan.phase(PhaseName.API)
     last = "API server ready" if api and api.barrier else "member proven"

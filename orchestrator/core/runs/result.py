@@ -51,6 +51,8 @@ class Result:
     old_pods: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     stopped_at_s: float | None = None
     up_at_s: float | None = None
+    etcd_down_at_s: float | None = None
+    etcd_up_at_s: float | None = None
     paused_s: float = 0.0
     dwell_s: float = 0.0
 
@@ -61,3 +63,11 @@ class Result:
         if self.stopped_at_s is None or self.up_at_s is None:
             return None
         return self.up_at_s - self.stopped_at_s - self.paused_s
+
+    @property
+    def etcd_outage_s(self) -> float | None:
+        """The part of it from the beginning of phase down until every member is proven, without pauses. None unless one
+        attempt has seen both."""
+        if self.etcd_down_at_s is None or self.etcd_up_at_s is None:
+            return None
+        return self.etcd_up_at_s - self.etcd_down_at_s - self.paused_s

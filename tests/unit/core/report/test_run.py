@@ -28,6 +28,7 @@ PROOF = {"cluster_id": "8d5f1b0c2a3e4f60", "revision": "48213", "hash_kv": "2893
 
 def good_result(**changed: Any) -> Result:
     values: dict[str, Any] = {"proof": PROOF, "stopped_at_s": 10.0, "up_at_s": 68.4, "dwell_s": 2.0}
+    values |= {"etcd_down_at_s": 13.0, "etcd_up_at_s": 54.0}
     return Result(**{**values, **changed})
 
 
