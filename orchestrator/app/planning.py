@@ -17,6 +17,7 @@ from orchestrator.app.plan_header import plan_with_header
 from orchestrator.app.refusals import refuse_blocked, refuse_claimed
 from orchestrator.app.relay_links import find_relay
 from orchestrator.core.checks.bump import bump_amount
+from orchestrator.core.checks.machines import other_machines
 from orchestrator.core.model.cost import ResourceCost
 from orchestrator.core.model.plan import Plan, StrategyName, ToolFile
 from orchestrator.core.plans.manual import token_of
@@ -94,7 +95,7 @@ def _plan_restore(
         relay=relay,
         snapshot=read.facts,
         snapshot_path=source.address,
-        findings=checked.findings,
+        findings=(*checked.findings, *other_machines(inventory, read.contents)),
         lost=(
             *lost(read.facts, views),
             *tenants_lost(read.contents.tenants),

@@ -9,7 +9,8 @@ from orchestrator.etcd.registry import DEFAULT_PREFIX
 
 FIRST_NAMES = 3
 VOLUMES, NODES, MASTERS = "persistentvolumes", "nodes", "masterleases"
-TELLING = (VOLUMES, NODES, MASTERS)
+ATTACHMENTS = "volumeattachments"
+TELLING = (VOLUMES, ATTACHMENTS, NODES, MASTERS)
 """Resources that represent something outside etcd: a disk, a machine."""
 TELLING_NAMES = 20
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from orchestrator.core.model.cost import MASTERS, NODES, VOLUMES, Change, Changes, Cost, ResourceCost
+from orchestrator.core.model.cost import ATTACHMENTS, MASTERS, NODES, VOLUMES, Change, Changes, Cost, ResourceCost
 from orchestrator.core.report.losses import lasting, losses
 from orchestrator.core.text import count, duration, printable
 
@@ -20,6 +20,8 @@ _OTHER_HISTORY = (
 )
 _TELLING_WORDS = (
     (VOLUMES, Change.CREATED, "volumes that will have no PersistentVolume (their disks stay)"),
+    (ATTACHMENTS, Change.CREATED, "disks attached since, which nothing will detach (do it at the storage provider)"),
+    (ATTACHMENTS, Change.DELETED, "disks detached since, which count as attached (delete these VolumeAttachments)"),
     (NODES, Change.CREATED, "nodes that joined since (each registers again when its kubelet restarts)"),
     (NODES, Change.DELETED, "nodes that left since, and will reappear"),
     (MASTERS, Change.CREATED, "API servers that joined since"),

@@ -85,6 +85,14 @@ def test_where_nothing_has_changed_it_says_so(printed: Printed) -> None:
     assert "nothing was created, changed or deleted since" in text
 
 
+def test_disks_that_moved_since_are_named(printed: Printed) -> None:
+    new, old = Changes(total=1, names=("csi-new",)), Changes(total=1, names=("csi-old",))
+    moved = (ResourceCost(resource="volumeattachments", created=new, deleted=old),)
+    text = section(printed(print_plan, plan(COST.model_copy(update={"resources": moved})), width=200))
+    assert "nothing will detach (do it at the storage provider): csi-new" in text
+    assert "count as attached (delete these VolumeAttachments): csi-old" in text
+
+
 def test_another_history_is_told(printed: Printed) -> None:
     text = printed(print_plan, plan(COST.model_copy(update={"one_history": False})), width=200)
     assert "is not a later state of this snapshot" in text

@@ -1,0 +1,40 @@
+"""What in a snapshot will not fit if it is restored onto other machines."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from orchestrator.core.inventory.inventory import Inventory
+from orchestrator.core.model.finding import Finding, warn
+from orchestrator.core.text import listed
+from orchestrator.etcd.contents import Contents
+
+_ON_A_MACHINE = ("local", "hostPath")
+
+
+def other_machines(inventory: Inventory, contents: Contents) -> Iterator[Finding]:
+    """Warns of each kind of object that names the old machines, if no master or API server is one of them."""
+    hosts = (*inventory.stopped, *inventory.left_out)
+    is_known = any(host.node in contents.nodes or host.address in contents.master_leases for host in hosts)
+    if contents.nodes and contents.master_leases and not is_known:
+        yield from (warn("other-machines", "", what, remedy) for what, remedy in _misfits(inventory, contents))
+
+
+def _misfits(inventory: Inventory, contents: Contents) -> Iterator[tuple[str, str]]:
+    yield (
+        f"the snapshot's API servers were {listed(contents.master_leases)}: their leases and endpoints end by "
+        "themselves, but the settings of the installer, of kube-proxy and in cluster-info may name them",
+        "if these machines are gone, write those ConfigMaps again: see docs/new-machines.md",
+    )
+    if gone := sorted(set(contents.nodes) - {host.node for host in inventory.hosts}):
+        yield (
+            f"the snapshot has Nodes that the inventory lacks: {listed(gone)}",
+            "delete those that stay NotReady, so that their pods move: kubectl delete node NAME",
+        )
+    if hooks := sorted({hook.configuration for hook in contents.webhooks if hook.failure_policy != "Ignore"}):
+        yield (
+            f"these webhooks refuse new objects until their own pods run: {listed(hooks)}",
+            "if no pod can start, delete their configurations for that time",
+        )
+    if volumes := [volume.name for volume in contents.volumes if volume.driver in _ON_A_MACHINE]:
+        yield f"these volumes are on the old machines' own disks: {listed(volumes)}", "restore their data elsewhere"
