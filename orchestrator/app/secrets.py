@@ -11,10 +11,10 @@ from orchestrator.adapters.stores.packed import write_encrypted
 from orchestrator.adapters.stores.spool import Spool
 from orchestrator.app.cluster import Cluster
 from orchestrator.core.hosts.view import MasterView
-from orchestrator.core.model.outcome import Failure
+from orchestrator.core.model.outcome import Command, Failure
 from orchestrator.core.plans.steps import look
 from orchestrator.core.snapshots.backups import SECRETS_ENDING
-from orchestrator.core.snapshots.host_files import BYTES_MAX, Archived, HostFile, about, faults
+from orchestrator.core.snapshots.host_files import BYTES_MAX, Archived, HostFile, Kind, about, faults
 from orchestrator.core.text import few, harmless, size
 from orchestrator.engine.observe import why_silent
 from orchestrator.errors import UnprovenError, ours
@@ -40,14 +40,27 @@ async def keep_secrets(
     if not files:
         why = "; ".join(f"{host}: {reason}" for host, reason in failed.items())
         raise UnprovenError(f"the snapshot is stored, but no master gives its files: {why}", ours("check"))
+    specifications = filter(None, await asyncio.gather(*(_specification(cluster, host) for host in files)))
     file = f"{name}{SECRETS_ENDING}"
     try:
         described = about(cluster.inventory.cluster, at_utc, views.values(), {host: folders[host] for host in files})
-        facts = write_encrypted(write_archive(described, files), spool.part(file), recipients)
+        facts = write_encrypted(write_archive(described, files, specifications), spool.part(file), recipients)
         path = await store.add(file, spool.part(file), facts, lambda _: None)
     finally:
         spool.discard(file)
     return Archived(path, facts.size_bytes, {host: len(it) for host, it in files.items()}, failed)
+
+
+async def _specification(cluster: Cluster, host: str) -> HostFile | None:
+    """What the vendor's agent on a host prints of the cluster; None without an agent, or if it fails."""
+    asked = cluster.distro.specification(cluster.inventory.host(host))
+    if asked is None:
+        return None
+    output = await cluster.remotes[host].look(Command(asked.argv, timeout_s=asked.timeout_s))
+    if output.exit_code != 0:
+        cluster.reporter.note(f"{host}: left out: the output of `{' '.join(asked.argv)}`, which failed")
+        return None
+    return HostFile(f"/{host}.specification.yml", Kind.FILE, 0o600, content=output.stdout)
 
 
 async def _read_all(

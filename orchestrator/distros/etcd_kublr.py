@@ -50,6 +50,9 @@ class EtcdKublr:
         # "no need to manually start" kubelet and Docker: the agent does that.
         return common.start(common.service(host.units.kublr))
 
+    def specification(self, host: Host) -> Exec | None:
+        return Exec(argv=(host.paths.kublr, "validate"), timeout_s=timeouts.LOOK_S)
+
     def take_snapshot(self, host: Host, view: MasterView) -> Script:
         return Script(file="safeguard/take.sh", values={"agent": host.paths.kublr}, timeout_s=timeouts.BACKUP_S)
 

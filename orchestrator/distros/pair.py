@@ -53,6 +53,10 @@ class EtcdPart(Protocol):
         """Start etcd, or the unit that starts everything else; return before it is up."""
         ...
 
+    def specification(self, host: Host) -> Exec | None:
+        """Print the cluster's specification as a vendor's agent has it; None without one. It may have secrets."""
+        ...
+
     def take_snapshot(self, host: Host, view: MasterView) -> Script:
         """Take a safety snapshot from a member that still answers."""
         ...
@@ -180,6 +184,9 @@ class Pair:
     def files(self, host: Host, view: MasterView) -> tuple[str, ...]:
         etcd = self.etcd.files(host, view) if host.role in MEMBER_ROLES else ()
         return together((*etcd, *self.control.files(host, view)), view)
+
+    def specification(self, host: Host) -> Exec | None:
+        return self.etcd.specification(host)
 
     def take_snapshot(self, host: Host, view: MasterView) -> Script:
         return self.etcd.take_snapshot(host, view)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from orchestrator.core.hosts.view import MasterView
 from orchestrator.core.inventory.inventory import Host
-from orchestrator.core.model.call import Script
+from orchestrator.core.model.call import Exec, Script
 from orchestrator.distros import common
 
 
@@ -12,6 +12,9 @@ class WithoutAgent:
     """Part of ``distros.pair.EtcdPart``."""
 
     aided = False
+
+    def specification(self, host: Host) -> Exec | None:
+        return None
 
     def take_snapshot(self, host: Host, view: MasterView) -> Script:
         return common.save(view)

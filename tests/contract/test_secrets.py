@@ -55,6 +55,7 @@ def declared(sshd: Sshd, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Inv
         (kubernetes / "pki/current").symlink_to("ca.key")
         (kubernetes / "manifests/etcd.yaml").write_text(f"# of {name}")
         paths = Paths(state=f"{tmp_path}/{name}/state", manifests=f"{kubernetes}/manifests", units=f"{tmp_path}/{name}")
+        paths = paths.model_copy(update={"kublr": str(Path(__file__).parents[1] / "standins/kublr")})
         hosts.append(host(sshd, name=name, node=name, paths=paths))
     return inventory(*hosts)
 
@@ -86,6 +87,8 @@ async def test_archive_unpacks_by_hand_to_equal_files(declared: Inventory, tmp_p
         by_hand = ["tar", "-xp", "-C", str(new), "--strip-components=1", name]  # as in docs/backup.md
         subprocess.run(by_hand, input=(tmp_path / "clear.tar").read_bytes(), check=True)
         assert tree(new / str(old).lstrip("/")) == tree(old)
+        specification = ["tar", "-xOf", str(tmp_path / "clear.tar"), f"{name}.specification.yml"]
+        assert b"etcd_storage" in subprocess.run(specification, capture_output=True, check=True).stdout
 
 
 async def test_master_with_a_link_that_leads_out_is_left_out(declared: Inventory, tmp_path: Path) -> None:

@@ -33,6 +33,7 @@ def read_files(content: bytes) -> tuple[HostFile, ...]:
 
 
 def _files(archive: tarfile.TarFile, most_bytes: int) -> Iterator[HostFile]:
+    left_bytes = 2 * most_bytes
     for entry in archive:
         path = f"/{entry.name.lstrip('/')}"
         if entry.islnk():  # a second name of a file: it gets a copy
@@ -40,6 +41,9 @@ def _files(archive: tarfile.TarFile, most_bytes: int) -> Iterator[HostFile]:
         kind = _KINDS.get(entry.type)
         if kind is None or entry.size > most_bytes:  # a file with holes can be larger than its archive
             raise ValueError(f"{path!r} is neither a file nor a folder nor a link")
+        left_bytes -= entry.size
+        if left_bytes < 0:
+            raise ValueError("its links and holes stand for more than twice its size")
         content = archive.extractfile(entry) if kind is Kind.FILE else None
         yield HostFile(
             path=path,
@@ -93,12 +97,13 @@ def read_archive(content: bytes) -> tuple[About, dict[str, tuple[HostFile, ...]]
     return about, {host: tuple(files) for host, files in hosts.items()}
 
 
-def write_archive(about: About, hosts: Mapping[str, Sequence[HostFile]]) -> bytes:
-    """One archive of all hosts, with a folder for each. Its first file says what it is."""
+def write_archive(about: About, hosts: Mapping[str, Sequence[HostFile]], to_read: Iterable[HostFile] = ()) -> bytes:
+    """One archive of all hosts, with a folder for each. Its first file says what it is. ``to_read`` are files for
+    people, beside that one: nothing puts them back."""
     made = io.BytesIO()
     with tarfile.open(fileobj=made, mode="w", format=tarfile.PAX_FORMAT) as archive:
         text = f"{about.model_dump_json(indent=2)}\n".encode()
-        _add(archive, [HostFile(f"/{ABOUT}", Kind.FILE, 0o600, content=text)])
+        _add(archive, [HostFile(f"/{ABOUT}", Kind.FILE, 0o600, content=text), *to_read])
         for host, files in hosts.items():
             _add(archive, files, host)
     return made.getvalue()

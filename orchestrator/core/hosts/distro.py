@@ -85,6 +85,10 @@ class Distro(Protocol):
         may be missing."""
         ...
 
+    def specification(self, host: Host) -> Exec | None:
+        """Prints the cluster's specification as a vendor's agent has it; None without one. It may have secrets."""
+        ...
+
     def take_snapshot(self, host: Host, view: MasterView) -> Script:
         """Takes a safety snapshot of the member on this host."""
         ...

@@ -62,6 +62,14 @@ def test_device_is_refused(kind: bytes) -> None:
         read_files(entry("etc/kubernetes/disk", kind))
 
 
+def test_many_names_of_a_large_file_are_refused(tmp_path: Path) -> None:
+    (tmp_path / "0").write_bytes(bytes(100_000))
+    for number in range(1, 9):
+        (tmp_path / str(number)).hardlink_to(tmp_path / "0")
+    with pytest.raises(ValueError, match="more than twice its size"):
+        read_files(subprocess.run(["tar", "-cf-", "-C", tmp_path, "."], capture_output=True, check=True).stdout)
+
+
 def test_file_that_is_larger_than_its_archive_is_refused() -> None:
     """Some bytes can stand for a terabyte of zeros."""
     holes = {
