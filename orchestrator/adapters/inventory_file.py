@@ -1,6 +1,9 @@
 """Files on the operator's laptop, read into models."""
 
+import json
 import os
+import shutil
+import subprocess
 from dataclasses import replace
 from pathlib import Path
 
@@ -11,6 +14,7 @@ from orchestrator.core.inventory.described import UNSUPPORTED, Kind, kind_of
 from orchestrator.core.inventory.document import Fault, Mark, MarkedDocument, faults_error
 from orchestrator.core.inventory.inventory import Host, Inventory
 from orchestrator.core.inventory.parser import parse_inventory
+from orchestrator.core.timeouts import LOOK_S
 from orchestrator.distros import DISTROS
 from orchestrator.errors import UsageError, program
 
@@ -50,6 +54,23 @@ def _converted(text: str, document: MarkedDocument) -> MarkedDocument | None:
     converted = read_yaml(text_of(draft, read_templates()))
     assert isinstance(converted.data, dict)
     return replace(converted, data={name: it for name, it in converted.data.items() if name != "policies"})
+
+
+def listed_by_ansible(path: Path) -> object:
+    """What `ansible-inventory --list` makes of a file, with the `group_vars` and `host_vars` beside it; None if that
+    program is not installed. Raises ValueError with its last words if it fails, for example over a vault."""
+    found = shutil.which("ansible-inventory")
+    if not found:
+        return None
+    argv = [found, "--list", "--inventory", str(path.absolute())]
+    try:
+        done = subprocess.run(argv, stdin=subprocess.DEVNULL, capture_output=True, check=False, timeout=LOOK_S)
+    except (OSError, subprocess.TimeoutExpired) as error:
+        raise ValueError(str(error)) from error
+    listed = json.loads(done.stdout) if done.returncode == 0 else {}
+    if not set(listed) - {"_meta", "all"}:  # of a file that it cannot parse it only warns
+        raise ValueError(done.stderr.decode("utf-8", "replace").strip().rpartition("\n")[2] or "it finds no group")
+    return listed
 
 
 def recognise(path: Path) -> tuple[str, MarkedDocument, Kind | None]:

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, cast
 
-from orchestrator.adapters.inventory_file import MADE_BY, recognise
+from orchestrator.adapters.inventory_file import MADE_BY, listed_by_ansible, recognise
 from orchestrator.adapters.kubectl import Kubectl
 from orchestrator.core.hosts.api_calls import Request
 from orchestrator.core.inventory.ansible import draft_of, read_groups
@@ -21,7 +21,7 @@ async def read_described(path: Path, name: str) -> tuple[Draft, tuple[str, ...]]
     text, document, kind = recognise(path)
     match kind:
         case Kind.ANSIBLE:
-            return draft_of(read_groups(text, document.data), name, MADE_BY)
+            return _of_ansible(path, text, document.data, name)
         case Kind.KUBECONFIG:
             return await _ask_api(path, name), ("how to log in: set `user` under `defaults` if ssh needs it",)
         case Kind.TERRAFORM:
@@ -29,6 +29,17 @@ async def read_described(path: Path, name: str) -> tuple[Draft, tuple[str, ...]]
         case _:
             known = "an inventory of Ansible, a kubeconfig, or the output of `terraform output -json`"
             raise UsageError(f"{path} names no hosts (expected {known})", program("ls", "-l", str(path)))
+
+
+def _of_ansible(path: Path, text: str, data: object, name: str) -> tuple[Draft, tuple[str, ...]]:
+    """Ansible's own program knows more than the file; without it, the file alone counts."""
+    unread: tuple[str, ...] = ()
+    try:
+        data = listed_by_ansible(path) or data
+    except ValueError as error:
+        unread = (f"what `group_vars` and `host_vars` say: ansible-inventory failed: {error}",)
+    draft, unknown = draft_of(read_groups(text, data), name, MADE_BY)
+    return draft, (*unknown, *unread)
 
 
 async def _ask_api(kubeconfig: Path, name: str) -> Draft:
