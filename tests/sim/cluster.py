@@ -77,14 +77,15 @@ OBSERVED = Observed(KUBLR.etcd, KUBLR.control, KUBLR.new_master, KUBLR.default_u
 
 @cache
 def make_plan(inventory: Inventory, run: str, laptop: str = LAPTOP, *, manual: bool = False) -> Plan:
-    """Return the plan to restore this cluster. The product's planner makes it."""
+    """Return the plan to restore this cluster. The product's planner makes it. More than three members start one
+    after the other."""
     members = len(inventory.masters) + len(inventory.left_out)
     quorum = 2 * len(inventory.masters) > members
     resolved = {f"etcd{index}.kublr.local": f"10.20.0.{11 + index}" for index in range(members)}  # by the pod itself
     views = {
         name: builders.altered(
             view,
-            config=replace(builders.etcd_of(view), aliases=resolved),
+            config=replace(builders.etcd_of(view), aliases=resolved, checks_peers=members > 3),
             tools=(Tool(ToolPlace.HOST, "/usr/local/bin/etcdutl", "3.5.21"),),
             owner="0:0 700 ?",
         )

@@ -97,7 +97,8 @@ def test_what_cannot_be_restored_is_told() -> None:
 
 def planned(*, checks_peers: bool = True) -> Restore:
     cluster, views = builders.inventory(), builders.masters()
-    assert (etcd := views["master-2"].member.config)
+    etcd = views["master-2"].member.config
+    assert etcd
     views["master-2"] = altered(views["master-2"], config=replace(etcd, checks_peers=checks_peers))
     tool = Tool(ToolPlace.RUNNING, "/usr/local/bin/etcdutl", "3.5.1")
     views = {
@@ -149,5 +150,6 @@ def test_members_start_one_after_the_other_if_one_checks_its_peers(checks_peers:
 )
 def test_check_at_the_start_is_read_from_flag_or_gate(flags: str, checks_peers: bool) -> None:
     text = manifest().replace("--experimental-initial-corrupt-check=true", "\n    - ".join(flags.split()))
-    assert (etcd := read({"etcd.yaml": text}).member.config)
+    etcd = read({"etcd.yaml": text}).member.config
+    assert etcd
     assert etcd.checks_peers is checks_peers

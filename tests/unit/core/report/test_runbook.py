@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import re
 import subprocess
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -32,6 +33,8 @@ def kubeadm_plan() -> Plan:
     tool = (Tool(ToolPlace.HOST, "/usr/bin/etcdutl", "3.5.21"),)
     views = {name: builders.altered(view, tools=tool, owner="0:0 700 ?") for name, view in builders.masters().items()}
     cluster = builders.inventory(restart=Restart.PODS)
+    checking = replace(builders.etcd_of(views["master-1"]), checks_peers=True)
+    views["master-1"] = builders.altered(views["master-1"], config=checking)
     masters = masters_of(cluster, views, builders.RUN)
     way = strategy_of("manual", builders.snapshot_facts(), masters, KUBEADM, builders.RUN)
     phases = Restore(cluster, views, KUBEADM, way, builders.RUN, builders.LAPTOP).phases()
