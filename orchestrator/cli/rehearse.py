@@ -120,6 +120,6 @@ def _show(address: str, found: Rehearsal, *, report: Path | None, as_json: bool)
         from orchestrator.adapters.screen.pieces import print_pairs
         from orchestrator.adapters.screen.reporters import stdout
 
-        print_pairs(stdout(), lines)
+        print_pairs(stdout(), tuple(lines))
     if not found.is_good:
         raise RefusedError(f"{address} is not served as it was saved: take another backup")

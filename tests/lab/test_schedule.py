@@ -81,7 +81,7 @@ def test_a_scheduled_backup_fires_and_is_restored(
         process.until("down.unit.docker acting")
         process.kill()
     truth.fall_silent(lab)
-    resumed = laptop.run("resume", "-i", lab.inventory)
+    resumed = laptop.run("resume", "-i", lab.inventory, "--confirm", "lab")
     assert resumed.code == 0, resumed
     assert lab.range(LATER) == {}
     assert len(truth.hashes(lab)) == 1
@@ -115,11 +115,11 @@ def test_a_master_verifies_its_backup_and_reports_a_damaged_one(fresh: Lab, lapt
         fresh.exec(HEAD, ["sh", "-c", f"truncate -s -512 {FOLDER}/*.db"])
         assert not fresh.succeeds(HEAD, ["systemctl", "start", VERIFY])
         warned = laptop.run(*nagios)
-        assert (warned.code, "verif" in warned.out) == (1, True), warned
+        assert (warned.code, f"problems on {HEAD}" in warned.out) == (1, True), warned
 
 
 def test_an_encrypted_backup_follows_one_that_lost_power(fresh: Lab, laptop: Laptop, tmp_path: Path) -> None:
-    """The clear text that the power cut has left is gone after the next backup."""
+    """The clear text that the power cut has left is gone when the host has started."""
     key, age = tmp_path / "key.txt", "/usr/local/bin/age"
     clear = ["find", FOLDER, truth.STATE, "-type", "f", "-size", "+1M", "!", "-name", "*.age"]
     run(["age-keygen", "-o", str(key)])
@@ -129,9 +129,10 @@ def test_an_encrypted_backup_follows_one_that_lost_power(fresh: Lab, laptop: Lap
     with scheduled(fresh, laptop, "--encrypt-to", run(["age-keygen", "-y", str(key)]).strip()):
         fresh.exec(HEAD, ["sh", "-c", f"touch /run/hold-age && systemctl start --no-block {BACKUP}"])
         wait(lambda: fresh.succeeds(HEAD, ["pgrep", "-fx", "sleep 600"]), "the encryption")
+        assert {path.startswith(truth.STATE) for path in fresh.exec(HEAD, clear).split()} == {True}
         fresh.reboot(HEAD)
         fresh.wait_healthy()
-        assert {path.startswith(truth.STATE) for path in fresh.exec(HEAD, clear).split()} == {True}
+        assert fresh.exec(HEAD, clear) == ""
         fresh.exec(HEAD, ["systemctl", "start", BACKUP])
         assert fresh.exec(HEAD, clear) == ""
         (path,) = fresh.exec(HEAD, ["find", FOLDER, "-name", "*.age"]).split()
