@@ -37,6 +37,7 @@ from orchestrator.core.model.outcome import Output
 from orchestrator.core.model.plan import MasterFacts
 from orchestrator.core.model.restored import Restored
 from orchestrator.distros import DISTROS
+from orchestrator.etcd.contents import Contents, ContentsReader
 from orchestrator.etcd.ids import ClusterIds
 from orchestrator.etcd.snapshot import SnapshotFacts
 from tests.facts_text import facts_text
@@ -92,6 +93,8 @@ def one_in_three(text: str) -> dict[str, str]:
 MAKERS: dict[object, Callable[[str], object]] = {
     str: str,
     bytes: lambda text: text.encode("utf-8", "replace"),
+    Iterable[bytes]: lambda text: [text.encode("utf-8", "replace")],
+    Contents: lambda _: ContentsReader().result(),
     Output: lambda text: Output(0, text.encode("utf-8", "replace")),
     Mapping[str, str]: one_in_three,
     dict[str, str]: one_in_three,
