@@ -184,7 +184,7 @@ async def find_run(cluster: Cluster, run: str | None) -> RunState:
     state = await open_run(cluster, run)
     if state is None:
         cluster.refuse_silent_masters()
-        raise UsageError(f"no {'run ' + run if run else 'open run'} on any host")
+        raise UsageError(f"no {'run ' + run if run else 'open run'} on any host", ours("runs"))
     return state
 
 

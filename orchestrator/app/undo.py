@@ -111,7 +111,7 @@ async def _find(cluster: Cluster, kind: Kind, run: str | None) -> Known:
         state = await find_run(cluster, name)
         if state.plan_hosts and not state.undone_by and (await state.plan(cluster)).kind in _FITS[kind]:
             return await know_run(cluster, name)
-    raise UsageError(f"no run on any host to {kind}")
+    raise UsageError(f"no run on any host to {kind}", ours("runs"))
 
 
 def _refuse_others(known: Known, views: Mapping[str, MasterView]) -> None:

@@ -48,7 +48,7 @@ def test_laptop_killed_in_every_phase(scene: Scene, thorough: Path) -> None:
             if phase == "claim" and len(truth.runs(scene.lab)) == 0:
                 command = scene.restore
             truth.fall_silent(scene.lab)
-        ended = scene.resumes()
+        ended = scene.resumes(max(truth.runs(scene.lab)))  # the masters may have ended the last phase alone
         assert ended.code == 0, ended
         evidence = scene.ends_restored()
     except BaseException as error:
@@ -153,7 +153,7 @@ def test_two_laptops_at_once(scene: Scene) -> None:
             winner.until("keep.copy acting")
             winner.kill()
         truth.fall_silent(scene.lab)
-        resume = ("resume", "-i", scene.inventory)
+        resume = ("resume", "-i", scene.inventory, "--confirm", "lab")
         with scene.laptop.start(*resume) as first, scene.other.start(*resume) as second:
             ended = sorted((first.end(), second.end()), key=lambda it: it.code)
         codes = [it.code for it in ended]
