@@ -6,6 +6,6 @@ docs: $(VENV_READY)
 	.venv/bin/sphinx-build -q -W -c tests/docs/site . build/site
 	@echo "open build/site/index.html"
 
-# A restore of the demo, and Debian's Chromium for the report.
-docs-pictures: $(VENV_READY) packages
+# A restore of the demo, and Debian's Chromium for the report and the site.
+docs-pictures: docs packages
 	.venv/bin/python -m tests.docs.pictures

@@ -19,6 +19,7 @@ root_doc = "README"
 include_patterns = ["README.md", "CHANGELOG.md", "CONTRIBUTING.md", "docs/**.md", "tests/standins/README.md"]
 myst_heading_anchors = 3
 suppress_warnings = ["myst.xref_missing"]  # a link to a folder; tests/unit/test_docs.py checks all links
+smartquotes = False  # they turn the two hyphens of an option into a dash
 html_theme = "furo"
 html_title = f"orchestrator {__version__}"
 html_copy_source = False
