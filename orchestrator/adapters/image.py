@@ -7,7 +7,7 @@ import subprocess
 from collections.abc import Sequence
 from pathlib import Path
 
-from orchestrator.errors import UsageError, program
+from orchestrator.errors import UsageError
 
 _FOLDER = "/usr/local/bin"
 """Where the images of etcd and Kubernetes have their programs."""
@@ -32,4 +32,4 @@ def copy_programs(image: str, names: Sequence[str], folder: Path) -> None:
         _, said = shell.communicate()
     if shell.returncode:
         why = said.strip().rpartition("\n")[2]
-        raise UsageError(f"no programs from the image {image}: {why}", program("docker", "images"))
+        raise UsageError(f"no programs from the image {image}: {why}")

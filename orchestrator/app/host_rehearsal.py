@@ -45,18 +45,18 @@ async def rehearse_on(cluster: Cluster, host: str, source: Located, chosen: Chos
     reader = ContentsReader()
     facts = (await asyncio.to_thread(open_snapshot, source.path, reader, allow_unhashed=True)).facts
     remote, contents = await _log_in(cluster, host), reader.result()
-    member, own_keys = await _paths(cluster, host)
+    own, own_keys = await _own(cluster, host)
     api = _api_values(contents, chosen.encryption.removeprefix(f"{host}:") or own_keys) if chosen.needs_api else {}
     there = _There(cluster, remote, await _settle(remote))
     try:
-        await _prepare(there, facts, member, chosen)
+        await _prepare(there, facts, own, chosen)
         await there.send(source.path, "snapshot.db", facts.sha256)
     except BaseException:
         await there.remove()
         raise
     cluster.reporter.note(f"restoring and serving it on {host}" + (", with an API server" if api else ""))
     limit_s = 2 * within_s(facts.size_bytes) + api_rehearsal.READY_S if api else within_s(facts.size_bytes)
-    values = {"member": member, "unhashed": "false" if facts.hashed else "true", "seconds": f"{limit_s:.0f}"}
+    values = {**own, "unhashed": "false" if facts.hashed else "true", "seconds": f"{limit_s:.0f}"}
     said = await there.act(SERVE, 2 * limit_s, {**values, "options": (), **api})
     try:
         found = read_rehearsal(facts, host, said)
@@ -76,7 +76,7 @@ def _api_values(contents: Contents, encryption: str) -> Values:
     }
 
 
-async def _prepare(there: _There, facts: SnapshotFacts, member: str, chosen: Chosen) -> None:
+async def _prepare(there: _There, facts: SnapshotFacts, own: Values, chosen: Chosen) -> None:
     """Send the programs, and have the host check them and its room. Raises OrchestratorError."""
     programs = chosen.to_send()
     for name, path in programs.items():
@@ -84,7 +84,7 @@ async def _prepare(there: _There, facts: SnapshotFacts, member: str, chosen: Cho
     memory_bytes = facts.size_bytes + LOG_BYTES + api_rehearsal.MEMORY_BYTES * chosen.needs_api
     room = {"disk_kb": str((2 * facts.size_bytes + LOG_BYTES) >> 10), "memory_kb": str(memory_bytes >> 10)}
     api = "yes" if chosen.needs_api else ""
-    await there.act(PREPARE, MARK_S, {**room, "member": member, "api": api, "brought": tuple(programs)})
+    await there.act(PREPARE, MARK_S, {**room, **own, "api": api, "brought": tuple(programs)})
 
 
 class _There:
@@ -141,15 +141,18 @@ async def _log_in(cluster: Cluster, host: str) -> Remote:
     return remote
 
 
-async def _paths(cluster: Cluster, host: str) -> tuple[str, str]:
-    """Where this host has etcd's data, and its API server's encryption configuration; empty for what it lacks. Raises
-    LockedError if a run holds the host."""
+async def _own(cluster: Cluster, host: str) -> tuple[Values, str]:
+    """The values by which a host finds its own etcd and API server, and the path of its encryption configuration; empty
+    for what it lacks. Raises LockedError if a run holds the host."""
     if cluster.inventory.host(host).role not in (Role.MASTER, Role.API):
-        return "", ""
+        return {}, ""
     seen = await cluster.observe({host})
     refuse_claimed(seen)
-    view = seen.views[host]
-    return view.member.config.member_path if view.member.config else "", view.api.encryption
+    etcd, api = seen.views[host].member.config, seen.views[host].api
+    return {
+        "member": etcd.member_path if etcd else "",
+        "api_port": str(api.port) if api.is_there else "",
+    }, api.encryption
 
 
 async def _settle(remote: Remote) -> str:

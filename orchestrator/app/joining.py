@@ -10,10 +10,11 @@ from orchestrator.app.relay_links import find_relay
 from orchestrator.core.checks.member import carriers, check_join, room_to_join
 from orchestrator.core.hosts.view import MasterView
 from orchestrator.core.model.finding import Finding, overridden
-from orchestrator.core.model.plan import RESTART_S, Plan
+from orchestrator.core.model.plan import Plan
 from orchestrator.core.plans.join import Join
 from orchestrator.core.plans.summary import COPY_BYTES_PER_S
 from orchestrator.core.text import printable
+from orchestrator.core.timeouts import RESTART_S
 from orchestrator.errors import RefusedError
 from orchestrator.ports import HostError
 

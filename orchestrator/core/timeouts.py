@@ -59,6 +59,9 @@ RESOLVE_WAIT_S = 10.0
 PROVEN_WAIT_S = 600.0
 """Runtime, kubelet and the pod's restore of up to 8 GiB, until the member answers on its peer port."""
 
+RESTART_S = 30
+"""For estimates: a control plane stops and starts again. Three masters on two shared processors need about 20 s."""
+
 STAGGER_S = 20.0
 """How long a member may take to answer before the next one starts: kubelet starts a pod within a few seconds."""
 

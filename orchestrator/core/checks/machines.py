@@ -22,8 +22,8 @@ def other_machines(inventory: Inventory, contents: Contents) -> Iterator[Finding
 
 def _misfits(inventory: Inventory, contents: Contents) -> Iterator[tuple[str, str]]:
     yield (
-        f"the snapshot's API servers were {listed(contents.master_leases)}: their leases and endpoints end by "
-        "themselves, but the settings of the installer, of kube-proxy and in cluster-info may name them",
+        f"the snapshot's API servers were {listed(contents.master_leases)}: their leases and endpoints end "
+        "automatically, but the settings of the installer, of kube-proxy and in cluster-info may name them",
         "if these machines are gone, write those ConfigMaps again: see docs/new-machines.md",
     )
     if gone := sorted(set(contents.nodes) - {host.node for host in inventory.hosts}):

@@ -164,10 +164,6 @@ class MasterFacts(Frozen):
     members: tuple[str, ...] = ()  # peer URLs in the running cluster, also of members that have not started yet
 
 
-RESTART_S = 30
-"""For estimates: a control plane stops and starts again. Three masters on two shared processors need about 20 s."""
-
-
 class Estimate(Frozen):
     """Bytes over the laptop's link, bytes kept on the hosts, seconds of outage, and seconds in total."""
 

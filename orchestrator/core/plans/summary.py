@@ -9,9 +9,10 @@ from orchestrator.core.checks.bump import AUTO_REVISIONS
 from orchestrator.core.hosts.view import MasterView
 from orchestrator.core.inventory.declared import Restart
 from orchestrator.core.inventory.inventory import Inventory
-from orchestrator.core.model.plan import RESTART_S, Estimate, MasterFacts, StrategyName
+from orchestrator.core.model.plan import Estimate, MasterFacts, StrategyName
 from orchestrator.core.snapshots.locations import OnHost
 from orchestrator.core.text import count, listed, printable
+from orchestrator.core.timeouts import RESTART_S
 from orchestrator.core.transfer.chains import LAPTOP
 from orchestrator.core.transfer.relay import Relay, copies_sent
 from orchestrator.etcd.snapshot import SnapshotFacts

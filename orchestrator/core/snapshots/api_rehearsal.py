@@ -33,6 +33,7 @@ NOWHERE = {
 _OPTIONS = (
     f"--etcd-servers={CLIENT}",
     "--bind-address=127.0.0.1",
+    "--advertise-address=192.0.2.1",  # nobody is told; without it, it needs a default route
     f"--cert-dir={CERTIFICATES}",
     f"--token-auth-file={TOKEN}",
     "--anonymous-auth=false",

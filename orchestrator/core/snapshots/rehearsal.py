@@ -5,8 +5,8 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass
 
-from orchestrator.core.model.plan import RESTART_S
 from orchestrator.core.snapshots.api_rehearsal import ApiRehearsal
+from orchestrator.core.timeouts import RESTART_S
 from orchestrator.etcd.members import AnswerError, HashKv, parse_hash_kv
 from orchestrator.etcd.snapshot import SnapshotFacts
 

@@ -1,7 +1,7 @@
 # Deletes what an earlier rehearsal has left here, and checks that this host can carry one.
-# values: disk_kb memory_kb [member] [api] brought...
+# values: disk_kb memory_kb [member] [api] [api_port] brought...
 #   member    where the etcd of this host has its data, if it has one
-#   api       not empty if an API server is wanted
+#   api       not empty if an API server is wanted; `api_port` is that of the host's own, if it has one
 #   brought   the names of the programs that the laptop has just sent, if any
 {% include "host/lib/find_server.sh" %}
 {% include "host/lib/find_api_server.sh" %}
@@ -23,4 +23,4 @@ for name in curl ${api:+openssl}; do
     command -v "$name" >/dev/null || { echo "the program $name is not installed"; exit 1; }
 done
 find_server . "$member"
-[ -z "$api" ] || find_api_server .
+[ -z "$api" ] || find_api_server . "$api_port"

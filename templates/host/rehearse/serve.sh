@@ -1,7 +1,7 @@
 # Restores the snapshot that the laptop has sent, has a throw-away etcd serve it, and asks that for its hash. What the laptop
 # has sent is deleted at the end, too. Prints the times at three moments, in seconds since the boot: at the beginning, once it
 # is restored, once it is served; then etcd's version; then its answer on a line of its own.
-# values: [member] unhashed seconds [resources] [egress] options...
+# values: [member] [api_port] unhashed seconds [resources] [egress] options...
 #   unhashed       `true` if the snapshot has no sha256 at its end
 #   seconds        how long etcd may run
 #   resources      GROUP/RESOURCE, with blanks between, if an API server is to list them
@@ -36,12 +36,13 @@ answer=$(curl -q --silent --show-error --max-time "$seconds" --request GET --dat
     --unix-socket peer:0 http://localhost/members/hashkv 2>&1)
 served=$(up)
 if [ -n "$resources" ]; then
-    find_api_server "$folder"
+    find_api_server "$folder" "$api_port"
     echo "$egress" >egress.json && start_api "$api_server" "$seconds" "$@" || exit 1
     {
         echo "$served $(up) $(cat api.version)"
         for resource in $resources; do list "$resource"; done
     } >"../steps/rehearse.serve/$ATTEMPT/listed"
+    [ "$(ask /livez/etcd)" = ok ] || { echo "kube-apiserver or etcd has ended early: out of memory, or of time"; exit 1; }
 fi
 echo "$began $restored $served $version"
 echo "$answer"

@@ -12,7 +12,7 @@ from orchestrator.core.inventory.declared import Restart
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.outcome import ActRecord, ActState
-from orchestrator.core.model.plan import RESTART_S, Estimate, Order, Phase, Plan, Probe, Step
+from orchestrator.core.model.plan import Estimate, Order, Phase, Plan, Probe, Step
 from orchestrator.core.model.step_name import PhaseName, StepName, phase_of, step_name
 from orchestrator.core.plans.master import ApiHost, Master, api_hosts_of, masters_of
 from orchestrator.core.plans.restore import Restore, strategy_of
@@ -20,6 +20,7 @@ from orchestrator.core.plans.services import Services, start_order, units_of
 from orchestrator.core.plans.steps import equal, folder_of, look
 from orchestrator.core.plans.summary import UPLINK_BYTES_PER_S, estimate, never_start
 from orchestrator.core.text import listed
+from orchestrator.core.timeouts import RESTART_S
 from orchestrator.errors import RefusedError, ours
 
 
