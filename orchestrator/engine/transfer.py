@@ -98,11 +98,14 @@ class Transfer:
         if host not in self.whole:
             self.load = replace(self.load, paths={**self.load.paths, host: path})
         last: Waiting | None = None
+        fruitless = 0
         for _ in range(MOST_TRIES):
             received = await self._ask(host)
             if isinstance(received, int):
-                if last and last.giver in self.whole and received <= last.have:
+                fruitless = fruitless + 1 if last and last.giver in self.whole and received <= last.have else 0
+                if last and fruitless > 1:  # once, the laptop's own line may have been cut
                     self.give_up(last.giver, host, "nothing intact has arrived")
+                    self.bad |= {link for link in self.relay.pairs if link[0] == last.giver}
                 last = self._enlist(host, received, moved)
                 outcome = await last.ended
                 if outcome is None:
@@ -163,7 +166,7 @@ class Transfer:
         for chain in next_chains(now):
             self.filling |= set(chain.hosts)
             for giver, taker in chain.links:
-                self.waiting[taker].giver = giver
+                self.waiting[taker].giver, self.waiting[taker].have = giver, chain.offset
             run = ChainRun(self, chain, {host: self.waiting.pop(host) for host in chain.hosts})
             task = asyncio.create_task(run.run())
             self._tasks.add(task)
