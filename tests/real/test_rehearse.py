@@ -106,3 +106,15 @@ def test_host_lists_every_object_with_its_own_api_server(folder: Path, real: Rea
         "reserve",
         "steps",
     ]
+
+
+def test_program_that_only_has_the_name_of_an_api_server_is_not_run(folder: Path, real: Real, laptop: Laptop) -> None:
+    host = real.hosts.workers[0].name
+    start = "cp /bin/sleep /root/kube-apiserver && systemd-run --unit=impostor /root/kube-apiserver 600"
+    real.machines.shell(host, start)
+    try:
+        options = ("--on", host, "--etcd", snapshots.BINARIES, "--encryption-config", f"{host}:/dev/null")
+        ended = laptop.run("rehearse", folder / "snapshot.db", "-i", real.inventory, *options)
+    finally:
+        real.machines.exec(host, ["systemctl", "stop", "impostor"])
+    assert (ended.code, "no API server of this host runs as root" in ended.error) == (3, True), ended
