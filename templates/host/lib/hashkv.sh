@@ -10,6 +10,8 @@ refusal() {
     newest=${newest#*'"revision":'}
     newest=${newest%%[!0-9]*}
     [ -n "$newest" ] || return 0 # it does not answer at all
+    said=$(ask_peer /members/hashkv "{\"revision\":$1}") # it may have come up only now
+    [ -z "$said" ] || { printf '%s' "$said" && return; }
     if [ "$newest" -lt "$1" ]; then why="is a future revision"; else why="has been compacted"; fi
     printf 'HTTP/1.0 400 Bad Request\r\n\r\nmvcc: required revision %s' "$why"
 }
