@@ -61,9 +61,9 @@ _FIGURES = re.compile(r"([0-9]{1,12}\.[0-9]+) ([0-9]{1,12}\.[0-9]+) ([0-9]{1,12}
 
 def read_rehearsal(snapshot: SnapshotFacts, host: str, said: str) -> Rehearsal:
     """Read what ``rehearse/serve.sh`` has printed on a host. Raises AnswerError."""
-    figures, _, answer = said.strip().partition("\n")
+    *_warnings, figures, answer = "", *said.strip().split("\n")
     found = _FIGURES.fullmatch(figures)
     if not found:
-        raise AnswerError(f"the host's answer begins with {figures[:80]!r}")
+        raise AnswerError(f"the host's answer ends with {answer[:80]!r}")
     began_s, restored_s, served_s = (float(text) for text in found.groups()[:3])
     return Rehearsal(snapshot, parse_hash_kv(answer), found[4], restored_s - began_s, served_s - restored_s, host=host)

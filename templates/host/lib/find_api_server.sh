@@ -10,7 +10,7 @@ find_api_server() {
     # shellcheck disable=SC2013 # these paths have no blanks
     for comm in $(grep -lsx kube-apiserver /proc/[0-9]*/comm); do
         process=${comm%/comm}
-        for open in "$process"/fd/*; do readlink "$open"; done | grep -qxF "${sockets:-none}" || continue
+        for open in "$process"/fd/*; do readlink "$open"; done 2>/dev/null | grep -qxF "${sockets:-none}" || continue
         api_server=$process/root$(readlink "$process/exe")
         ! is_trusted "$api_server" || return 0
     done

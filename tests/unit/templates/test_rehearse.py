@@ -44,7 +44,7 @@ def test_master_takes_the_programs_of_its_own_etcd(host: FakeHost, version: str,
         shutil.copy(snapshot, host.folder / "snapshot.db")
         ended = host.act("rehearse/serve.sh", member=host.member, unhashed="false", seconds=60)
     assert ended.returncode == 0, ended.stdout + ended.stderr
-    found = read_rehearsal(open_snapshot(snapshot).facts, "master-1", ended.stdout)
+    found = read_rehearsal(open_snapshot(snapshot).facts, "master-1", f"a warning\n{ended.stdout}")
     assert found.is_good
     assert found.etcd_version == version
     assert {path.name for path in host.folder.iterdir()} == {"run"}
