@@ -17,7 +17,7 @@ from orchestrator.app.cluster import Cluster
 from orchestrator.app.identity import new_attempt
 from orchestrator.app.located import Located
 from orchestrator.app.refusals import refuse_claimed
-from orchestrator.app.rehearsal_programs import Chosen
+from orchestrator.app.rehearsal_programs import RehearsalPrograms
 from orchestrator.core.inventory.inventory import Role
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.header import Values
@@ -39,13 +39,13 @@ _SETTLE_S = 60.0
 """An earlier rehearsal whose laptop is gone ends by itself; a small one within that time."""
 
 
-async def rehearse_on(cluster: Cluster, host: str, source: Located, chosen: Chosen) -> Rehearsal:
+async def rehearse_on(cluster: Cluster, host: str, source: Located, chosen: RehearsalPrograms) -> Rehearsal:
     """Send the file and the chosen programs, and have the host serve it. Raises OrchestratorError."""
     cluster.reporter.note(f"reading {source.address}")
     reader = ContentsReader()
     facts = (await asyncio.to_thread(open_snapshot, source.path, reader, allow_unhashed=True)).facts
     remote, contents = await _log_in(cluster, host), reader.result()
-    own, own_keys = await _own(cluster, host)
+    own, own_keys = await _look_at_host(cluster, host)
     api = _api_values(contents, chosen.encryption.removeprefix(f"{host}:") or own_keys) if chosen.needs_api else {}
     there = _There(cluster, remote, await _settle(remote))
     try:
@@ -76,7 +76,7 @@ def _api_values(contents: Contents, encryption: str) -> Values:
     }
 
 
-async def _prepare(there: _There, facts: SnapshotFacts, own: Values, chosen: Chosen) -> None:
+async def _prepare(there: _There, facts: SnapshotFacts, own: Values, chosen: RehearsalPrograms) -> None:
     """Send the programs, and have the host check them and its room. Raises OrchestratorError."""
     programs = chosen.to_send()
     for name, path in programs.items():
@@ -141,7 +141,7 @@ async def _log_in(cluster: Cluster, host: str) -> Remote:
     return remote
 
 
-async def _own(cluster: Cluster, host: str) -> tuple[Values, str]:
+async def _look_at_host(cluster: Cluster, host: str) -> tuple[Values, str]:
     """The values by which a host finds its own etcd and API server, and the path of its encryption configuration; empty
     for what it lacks. Raises LockedError if a run holds the host."""
     if cluster.inventory.host(host).role not in (Role.MASTER, Role.API):
@@ -149,10 +149,8 @@ async def _own(cluster: Cluster, host: str) -> tuple[Values, str]:
     seen = await cluster.observe({host})
     refuse_claimed(seen)
     etcd, api = seen.views[host].member.config, seen.views[host].api
-    return {
-        "member": etcd.member_path if etcd else "",
-        "api_port": str(api.port) if api.is_there else "",
-    }, api.encryption
+    values: Values = {"member": etcd.member_path if etcd else "", "api_port": str(api.port) if api.is_there else ""}
+    return values, api.encryption
 
 
 async def _settle(remote: Remote) -> str:

@@ -17,7 +17,7 @@ _ETCD, _TOOLS = "etcd", ("etcdutl", "etcdctl")
 
 
 @dataclass(frozen=True, slots=True)
-class Chosen:
+class RehearsalPrograms:
     """``etcd`` is a folder, ``encryption`` the location of the masters' configuration. ``api`` asks for an API server
     without naming one. What is not named is looked for on the machine that rehearses."""
 
@@ -33,7 +33,7 @@ class Chosen:
         return bool(self.api or self.api_server or self.encryption)
 
     @contextmanager
-    def unpacked(self, reporter: Reporter) -> Iterator[Chosen]:
+    def unpacked(self, reporter: Reporter) -> Iterator[RehearsalPrograms]:
         """The same choice, with the programs of its images as files. Raises UsageError."""
         if not self.images:
             yield self

@@ -99,7 +99,7 @@ def write_rehearsal(folder: Path, address: str, found: Rehearsal) -> Path:
 
 
 def _write_files(folder: Path, texts: dict[str, str]) -> Path:
-    """Each by a rename, and for this user alone."""
+    """Write each file by a rename, readable only by this user; return the HTML page."""
     for name, text in texts.items():
         part = folder / f".{name}.part"
         part.unlink(missing_ok=True)

@@ -19,7 +19,7 @@ from orchestrator.cli.snapshot import File
 from orchestrator.errors import InterruptedRunError, RefusedError, again
 
 if TYPE_CHECKING:
-    from orchestrator.app.rehearsal_programs import Chosen
+    from orchestrator.app.rehearsal_programs import RehearsalPrograms
     from orchestrator.core.snapshots.rehearsal import Rehearsal
 
     Show = Callable[[str, Rehearsal], None]
@@ -58,9 +58,9 @@ def rehearse(
 
     Example: orchestrator rehearse backup.db
     """
-    from orchestrator.app.rehearsal_programs import Chosen
+    from orchestrator.app.rehearsal_programs import RehearsalPrograms
 
-    chosen = Chosen(etcd, kube_apiserver, tuple(image or ()), encryption_config or "", api)
+    chosen = RehearsalPrograms(etcd, kube_apiserver, tuple(image or ()), encryption_config or "", api)
     show = partial(_show, report=report, as_json=as_json)
     if on:
         path = inventory or Path(HERE)
@@ -69,7 +69,7 @@ def rehearse(
         run_alone(partial(_here, file, inventory, chosen, show, quiet=quiet))
 
 
-def _here(file: str, inventory: Path | None, chosen: Chosen, show: Show, *, quiet: bool) -> None:
+def _here(file: str, inventory: Path | None, chosen: RehearsalPrograms, show: Show, *, quiet: bool) -> None:
     from orchestrator.adapters.throwaway_api import find_api_server
     from orchestrator.app.rehearsal import rehearse as rehearse_file
 
@@ -85,7 +85,9 @@ def _here(file: str, inventory: Path | None, chosen: Chosen, show: Show, *, quie
     show(source.address, found)
 
 
-async def _on_host(host: str, file: str, inventory: Path, chosen: Chosen, show: Show, *, quiet: bool) -> None:
+async def _on_host(
+    host: str, file: str, inventory: Path, chosen: RehearsalPrograms, show: Show, *, quiet: bool
+) -> None:
     import asyncio
 
     from orchestrator.adapters.inventory_file import load_inventory

@@ -98,15 +98,15 @@ class Transfer:
         if host not in self.whole:
             self.load = replace(self.load, paths={**self.load.paths, host: path})
         last: Waiting | None = None
-        fruitless = 0
+        empty_tries = 0
         for _ in range(MOST_TRIES):
             received = await self._ask(host)
             if isinstance(received, int):
-                fruitless = fruitless + 1 if last and last.giver in self.whole and received <= last.have else 0
-                if last and fruitless > 1:  # once, the laptop's own line may have been cut
+                empty_tries = empty_tries + 1 if last and last.giver in self.whole and received <= last.have else 0
+                if last and empty_tries > 1:  # one such try may be the fault of the laptop's line
                     self.give_up(last.giver, host, "nothing intact has arrived")
                     self.bad |= {link for link in self.relay.pairs if link[0] == last.giver}
-                last = self._enlist(host, received, moved)
+                last = self._queue(host, received, moved)
                 outcome = await last.ended
                 if outcome is None:
                     continue
@@ -119,7 +119,7 @@ class Transfer:
         giver = last.giver if last and last.giver else "this laptop"
         return Outcome(Ended.LOST, detail=f"{path} did not arrive intact from {giver} in {MOST_TRIES} tries")
 
-    def _enlist(self, host: str, have: int, moved: Progress) -> Waiting:
+    def _queue(self, host: str, have: int, moved: Progress) -> Waiting:
         """Let a host wait for the next chain, also one that had the file before."""
         if host in self.whole:
             self.whole.remove(host)

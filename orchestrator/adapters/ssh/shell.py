@@ -147,13 +147,7 @@ class Shell:
         return process
 
     async def ask(
-        self,
-        words: Sequence[str],
-        text: bytes = b"",
-        *,
-        as_root: bool = True,
-        timeout_s: float,
-        most_bytes: int = ANSWER_BYTES_MAX,
+        self, words: Sequence[str], text: bytes, *, as_root: bool, timeout_s: float, most_bytes: int
     ) -> Output:
         """Run a command to its end, once. Raises NoAnswerError (unreachable, sudo, or timeout)."""
         async with self._channels:
@@ -177,14 +171,14 @@ class Shell:
         What stands before its mark is not its own. Without a mark it has not begun: that alone decides, for sudo also
         warns of things that do no harm, such as a host's name that does not resolve.
         """
-        streams = read_marked(process.stdout, most_bytes), self._errors(process, alive_s)
+        streams = read_marked(process.stdout, most_bytes), self._read_stderr(process, alive_s)
         (before, answer), (warned, errors) = await asyncio.gather(*streams)
         await process.wait_closed()
         if answer is None:
             raise self._not_begun(process, before + warned, as_root=as_root)
         return Output(self.exit_code(process), answer, errors or b"")
 
-    async def _errors(self, process: Process, alive_s: float | None) -> tuple[bytes, bytes | None]:
+    async def _read_stderr(self, process: Process, alive_s: float | None) -> tuple[bytes, bytes | None]:
         try:
             async with asyncio.timeout(alive_s):
                 first = await process.stderr.read(PIECE_BYTES)
