@@ -111,7 +111,7 @@ def test_abort_after_manifests_were_moved(cluster: Kubeadm, laptop: Laptop, othe
         process.until("start.admit acting")
         process.kill()
     truth.fall_silent(lab)
-    resumed = laptop.run("resume", "-i", cluster.inventory)
+    resumed = laptop.run("resume", "--confirm", "lab", "-i", cluster.inventory)
     assert resumed.code == 0, resumed
     cluster.wait_healthy()
     assert (lab.range(LATER), lab.hashkv(MASTERS[0].name).cluster_id) == (before, cluster_id)

@@ -15,11 +15,15 @@ tool_version() { # PROGRAM: if it runs here. Its first line is `etcdutl version:
 
 etcd_pid() { # MEMBER: the process that locks its database. A container's paths are its own, the file is not.
     inode=$(stat -c %i "$1/snap/db" 2>/dev/null) || return 1
-    while read -r _ kind _ _ pid place _; do
-        [ "$kind" = FLOCK ] && [ "${place##*:}" = "$inode" ] && [ -e "/proc/$pid/exe" ] || continue
-        has_open "$pid" "$1/snap/db" || continue # another file on another disk may have the same inode
-        echo "$pid"
-        return
-    done </proc/locks
-    return 1
+    # Between two reads of this file the kernel skips a line for each lock that has ended. `read` would take it byte by
+    # byte; grep takes a page at once, and sees the next time what it has missed between pages.
+    grep -h " FLOCK .*:$inode " /proc/locks /proc/locks /proc/locks | (
+        while read -r _ kind _ _ pid _; do
+            [ "$kind" = FLOCK ] && [ -e "/proc/$pid/exe" ] || continue
+            has_open "$pid" "$1/snap/db" || continue # another file on another disk may have the same inode
+            echo "$pid"
+            exit
+        done
+        exit 1
+    )
 }

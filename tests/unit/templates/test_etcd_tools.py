@@ -2,15 +2,19 @@
 
 from __future__ import annotations
 
+import fcntl
 import os
 import shutil
 import subprocess
+import threading
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 import pytest
 
+from orchestrator.adapters.templates import read_templates
+from orchestrator.core.scripts import Scripts
 from tests.unit.templates.host import WITHOUT_APPLETS, FakeHost, volume_values
 
 ANSWERS = "echo etcdutl version: 9.9.9"
@@ -41,6 +45,37 @@ def test_a_tool_next_to_the_etcd_that_runs_is_found(host: FakeHost, tmp_path: Pa
     host.write_member()
     with locked_by(tmp_path / "opt", host.member / "snap/db"):
         assert f"host 9.9.9 {tmp_path}/opt/etcdutl" in tools(host)
+
+
+@contextmanager
+def changing_locks(folder: Path) -> Iterator[None]:
+    """Take and release other locks all the time."""
+    done = threading.Event()
+
+    def change() -> None:
+        while not done.wait(0.0002):
+            with ExitStack() as files:
+                for number in range(5):
+                    fcntl.flock(files.enter_context((folder / f"lock-{number}").open("w")), fcntl.LOCK_EX)
+                done.wait(0.0002)
+
+    changer = threading.Thread(target=change)
+    changer.start()
+    try:
+        yield
+    finally:
+        done.set()
+        changer.join()
+
+
+def test_etcd_is_found_while_other_locks_come_and_go(host: FakeHost, tmp_path: Path) -> None:
+    host.write_member()
+    library = Scripts({**read_templates(), "host/observe/x.sh": '{% include "host/lib/etcd_tools.sh" %}\n'})[
+        "observe/x.sh"
+    ]
+    script = f'{library}\nfor _ in $(seq 200); do etcd_pid "$1" || exit 1; done'
+    with locked_by(tmp_path / "opt", host.member / "snap/db"), changing_locks(tmp_path):
+        subprocess.run(["sh", "-c", script, "sh", host.member], check=True, capture_output=True)
 
 
 @WITHOUT_APPLETS
