@@ -6,6 +6,7 @@ apimachinery/pkg/apis/meta/v1, api/core/v1 (PersistentVolume, PersistentVolumeCl
 there.
 """
 
+import re
 from collections import Counter
 from collections.abc import Callable, Iterable
 from datetime import datetime
@@ -35,6 +36,7 @@ from orchestrator.etcd.volumes import Volume, VolumeClaim, read_claim, read_volu
 
 T = TypeVar("T")
 
+_MARK, _MARK_WITHIN_BYTES = re.compile(re.escape(ENCRYPTED)), VALUE_WITHIN_BYTES + len(ENCRYPTED)
 _STORED_VERSIONS = Field(3, "storedVersions")
 _WEBHOOKS, _FAILURE_POLICY = Field(2, "webhooks"), Field(4, "failurePolicy")
 
@@ -125,7 +127,7 @@ class ContentsReader:
 
     def add(self, user_key: bytes, pair: memoryview, _mod_revision: int) -> None:
         found, encryption = self._folders.add(user_key), None
-        if ENCRYPTED in bytes(pair[len(user_key) : len(user_key) + VALUE_WITHIN_BYTES + len(ENCRYPTED)]):
+        if _MARK.search(pair, len(user_key), len(user_key) + _MARK_WITHIN_BYTES):
             encryption = encryption_of(value_of(pair))
         if encryption:
             self._encrypted[user_key.rpartition(b"/")[0], *encryption] += 1

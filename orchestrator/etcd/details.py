@@ -73,7 +73,8 @@ def bumped(keys: keyspace.Keyspace, amount: int) -> Bump:
     ``CorruptError``.
     """
     revision, digest = keys.last_revision + amount, crc32c(keyspace.BUCKET)
-    for entry in keys.slices(live=True):
+    for start, end in keys.live_places():
+        entry = keys.buffer[start:end]
         if keyspace.user_key(entry[keyspace.REVISION_BYTES :]):  # supersedes the entry without a key of an older bump
             digest = crc32c(entry, digest)
     hash_kv = crc32c(revision.to_bytes(8, "big") + b"_" + bytes(8), digest)

@@ -31,6 +31,7 @@ _USER_KEY, _KEY_TAG = 1, 1 << 3 | wire.LENGTH_DELIMITED
 _SHORT_BYTES = 2 + 127  # a user key whose length takes one byte, with its tag: nearly all are so short
 _HEAD_BYTES = _TOMBSTONE_BYTES + _SHORT_BYTES
 _TOMBSTONE, _KEPT = 1, 2
+_IS_KEPT = bytes(mark == _KEPT for mark in range(256))
 _NOT_KEPT = bytes(mark != _KEPT for mark in range(256))
 _NO_LIMIT = b"\xff" * (_TOMBSTONE_BYTES + 1)  # greater than every revision
 
@@ -39,8 +40,8 @@ _NO_LIMIT = b"\xff" * (_TOMBSTONE_BYTES + 1)  # greater than every revision
 class Keyspace:
     """The result of one pass over the bucket ``key``: the place and kind of every entry.
 
-    ``starts`` has the offset of each entry in the buffer. Its value directly follows its key, and then the next entry
-    of its leaf. ``leaves`` has the number of entries up to the end of each leaf, and ``ends`` the offset there.
+    ``starts`` and ``ends`` have the offsets of each entry in the buffer. Its value directly follows its key, and then
+    the next entry of its leaf. ``leaves`` has the number of entries up to the end of each leaf.
     ``marks`` has one byte per entry: whether it is a tombstone, and whether it is the newest revision of a live user
     key, which HashKV counts even if it is older than the compaction (etcd's ``Keep``).
     """
@@ -58,15 +59,9 @@ class Keyspace:
         """The number of revisions and tombstones."""
         return len(self.marks)
 
-    def slices(self, *, live: bool) -> Iterator[memoryview]:
-        """Yield every entry, or every live one, oldest first: its revision, directly followed by its value."""
-        buffer, first = self.buffer, 0
-        for after, leaf_end in zip(self.leaves, self.ends, strict=True):
-            edges = [*self.starts[first:after], leaf_end]
-            for start, end, mark in zip(edges, edges[1:], self.marks[first:after], strict=False):
-                if mark == _KEPT or not live:
-                    yield buffer[start:end]
-            first = after
+    def live_places(self) -> Iterator[tuple[int, int]]:
+        """Yield start and end of every live entry, oldest first."""
+        return compress(zip(self.starts, self.ends, strict=True), self.marks.translate(_IS_KEPT))
 
 
 def main_revision(entry_key: bytes | memoryview) -> int:
@@ -76,9 +71,8 @@ def main_revision(entry_key: bytes | memoryview) -> int:
 def user_key(value: memoryview) -> bytes:
     """Return field 1 of an mvccpb.KeyValue; b"" for the empty value that a revision bump leaves. Raises
     ``CorruptError``."""
-    head = bytes(value[:_SHORT_BYTES])
-    if len(head) > 2 and head[0] == _KEY_TAG and (end := head[1] + 2) <= len(head):  # ten times faster than `wire`
-        return head[2:end]
+    if len(value) > 2 and value[0] == _KEY_TAG and _SHORT_BYTES >= (end := value[1] + 2) <= len(value):
+        return value[2:end].tobytes()  # ten times faster than `wire`
     try:
         return bytes(wire.nested(value, _USER_KEY))
     except wire.WireError as error:
@@ -107,12 +101,11 @@ def survey(database: Database, up_to: int | None = None) -> Keyspace:
         for flags, position, size, value_bytes in leaf_headers(page):
             start, before = element + position, end
             end = start + size + value_bytes
-            head = bytes(view[start : start + _HEAD_BYTES])  # one copy of everything that is read here
+            head = view[start : start + _HEAD_BYTES].tobytes()  # one copy of everything that is read here
             revision = head[:size]
             if start != before or end > page_end or flags or size not in _SIZES or revision <= previous:
                 raise _misfit(page, revision, previous)
             if revision >= limit:
-                end = before
                 break
             if value_bytes > 2 and head[size] == _KEY_TAG and 128 > (length := head[size + 1]) <= value_bytes - 2:
                 key = head[size + 2 : size + 2 + length]
@@ -124,9 +117,9 @@ def survey(database: Database, up_to: int | None = None) -> Keyspace:
                 newest.pop(hash(key), None)
                 tombstones.append(ordinal)
             starts.append(offset + start)
+            ends.append(offset + end)
             previous, element, ordinal = revision, element + LEAF_BYTES, ordinal + 1
         leaves.append(ordinal)
-        ends.append(offset + end)
     marks, live_keys = _marks(ordinal, newest.values(), tombstones), len(newest) - (hash(b"") in newest)
     return Keyspace(database.buffer, main_revision(previous), live_keys, starts, leaves, ends, marks)
 
@@ -159,12 +152,12 @@ def _hash_without(keyspace: Keyspace, omitted: Iterator[int], digest: int) -> in
     is between two omitted ones takes one call."""
     buffer, starts, first = keyspace.buffer, keyspace.starts, 0
     omit = next(omitted, keyspace.entries)
-    for after, leaf_end in zip(keyspace.leaves, keyspace.ends, strict=True):
+    for after in keyspace.leaves:
         while omit < after:
             digest = crc32c(buffer[starts[first] : starts[omit]], digest)
             first, omit = omit + 1, next(omitted, keyspace.entries)
         if first < after:
-            digest = crc32c(buffer[starts[first] : leaf_end], digest)
+            digest = crc32c(buffer[starts[first] : keyspace.ends[after - 1]], digest)
         first = after
     return digest
 

@@ -2,6 +2,7 @@
 
 import re
 import struct
+from functools import lru_cache
 from typing import Protocol
 
 from orchestrator.etcd import keyspace, wire
@@ -10,12 +11,12 @@ from orchestrator.etcd.meta import CorruptError
 _MAIN = struct.Struct(">Q")
 _KEY_TAG = 1 << 3 | wire.LENGTH_DELIMITED  # of an mvccpb.KeyValue
 _VALUE, _TOMBSTONE = 5, b"t"
-_UP_TO_VALUE = re.compile(rb"(?:[\x10\x18\x20][\x80-\xff]{0,9}[\0-\x7f]){0,3}\x2a([\x80-\xff]{0,4}[\0-\x7f])")
+_NUMBER = rb"[\x80-\xff]{0,9}+[\0-\x7f]"
+_UP_TO_VALUE = re.compile(rb"\x10%b\x18%b\x20%b\x2a([\x80-\xff]{0,4}+[\0-\x7f])" % (_NUMBER, _NUMBER, _NUMBER))
 """create_revision, mod_revision and version, then the tag of the value and its length."""
 
 VALUE_WITHIN_BYTES = 1 + 5 + 3 * (1 + 10) + 1 + 5
 """How far a value is at most from its key's length in a pair: two tags and lengths, and three numbers with tags."""
-_HEAD_BYTES = 256  # the value of a key with less than 128 bytes begins before
 
 
 class Consumer(Protocol):
@@ -30,11 +31,11 @@ class Consumer(Protocol):
 
 def offer(keys: keyspace.Keyspace, *consumers: Consumer) -> None:
     """Pass each live key to all consumers. Raises ``CorruptError``."""
-    adders = [consumer.add for consumer in consumers]
-    for entry in keys.slices(live=True):
-        pair = entry[keyspace.REVISION_BYTES :]
+    buffer, adders = keys.buffer, [consumer.add for consumer in consumers]
+    for start, end in keys.live_places():
+        pair = buffer[start + keyspace.REVISION_BYTES : end]
         if key := keyspace.user_key(pair):  # a revision bump leaves an entry without a key
-            (mod_revision,) = _MAIN.unpack_from(entry)
+            (mod_revision,) = _MAIN.unpack_from(buffer, start)
             for add in adders:
                 add(key, pair, mod_revision)
 
@@ -44,8 +45,8 @@ def value_of(pair: memoryview) -> bytes:
 
     Raises ``CorruptError``.
     """
-    if place := _value_place(pair):
-        return bytes(pair[place[0] : place[1]])
+    if found := _up_to_value(pair, 0, len(pair)):
+        return pair[found.end() : found.end() + _length(found[1])].tobytes()
     try:
         return bytes(wire.nested(pair, _VALUE))
     except wire.WireError as error:
@@ -54,22 +55,21 @@ def value_of(pair: memoryview) -> bytes:
 
 def check_values(keys: keyspace.Keyspace) -> None:
     """Raise ``CorruptError`` if ``value_of`` raises it for any entry."""
-    for entry in keys.slices(live=False):
-        pair = entry[keyspace.REVISION_BYTES :]
-        if not _value_place(pair):
+    buffer = keys.buffer
+    for start, end in zip(keys.starts, keys.ends, strict=True):
+        if not _up_to_value(buffer, start + keyspace.REVISION_BYTES, end):
+            pair = buffer[start + keyspace.REVISION_BYTES : end]
             value_of(pair[1:] if pair[:1] == _TOMBSTONE else pair)
 
 
-def _value_place(pair: memoryview) -> tuple[int, int] | None:
-    """Return start and end of field 5 if everything before it is as usual."""
-    head = bytes(pair[:_HEAD_BYTES])
-    if len(head) < 2 or head[0] != _KEY_TAG or head[1] >= 0x80:
+def _up_to_value(buffer: memoryview, start: int, end: int) -> re.Match[bytes] | None:
+    """Match what is between the key and the value of the pair at that place, if it is as usual and the value fits."""
+    if end - start < 2 or buffer[start] != _KEY_TAG or (key_bytes := buffer[start + 1]) >= 0x80:
         return None
-    found = _UP_TO_VALUE.match(head, 2 + head[1])
-    if not found:
-        return None
-    length = 0
-    for index, byte in enumerate(found[1]):
-        length |= (byte & 0x7F) << 7 * index
-    end = found.end() + length
-    return (found.end(), end) if end <= len(pair) else None
+    found = _UP_TO_VALUE.match(buffer, start + 2 + key_bytes, end)
+    return found if found and found.end() + _length(found[1]) <= end else None
+
+
+@lru_cache(maxsize=1 << 14)
+def _length(varint: bytes) -> int:
+    return sum((byte & 0x7F) << 7 * index for index, byte in enumerate(varint))
