@@ -218,7 +218,7 @@ class Clock(WallClock, Protocol):
 
 
 class Journal(Protocol):
-    """The laptop's history of a run: append-only, every line on disk before the call returns."""
+    """The laptop's history of a run: append-only; a line outlives the process once the call returns."""
 
     def write(self, kind: str, **fields: Any) -> None: ...
 

@@ -1,7 +1,7 @@
-"""The laptop's history of a run: one line per event, each with a checksum, each on disk before the run continues.
+"""The laptop's history of a run: one line per event, each with a checksum.
 
 A line is the first 16 hex digits of the sha256 of its JSON, a blank, the JSON. It is history only: the hosts are
-the truth.
+the truth. So no step waits for the laptop's disk: a killed process loses no line, a power cut the newest ones.
 """
 
 from __future__ import annotations
@@ -48,9 +48,10 @@ class FileJournal:
         self._is_torn = written < len(data)
         if self._is_torn:
             raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
-        os.fsync(self._file)
 
     def close(self) -> None:
+        with contextlib.suppress(OSError):
+            os.fsync(self._file)
         os.close(self._file)
 
 
