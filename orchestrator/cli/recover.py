@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from orchestrator.cli import options
+from orchestrator.cli.complete import one_of
 from orchestrator.cli.confirm import confirm_name, refuse_other_name
 from orchestrator.cli.exit import fail, print_json, run_alone, run_command
 from orchestrator.cli.session import opened, read_alone, with_snapshot
@@ -21,7 +22,15 @@ if TYPE_CHECKING:
 
     from orchestrator.app.located import Located
     from orchestrator.app.recovery import Wanted
+    from orchestrator.core.snapshots.recovery import Recovery
     from orchestrator.ports import ApiServer, Reporter
+
+Output = Annotated[
+    str,
+    typer.Option(
+        "-o", "--output", metavar="yaml", help="Only print what it would create.", autocompletion=one_of("yaml")
+    ),
+]
 
 
 def recover(
@@ -44,6 +53,8 @@ def recover(
         typer.Option("--kubeconfig", metavar="FILE", help="Ask this cluster with kubectl; no host is asked."),
     ] = None,
     dry_run: Annotated[bool, typer.Option("--dry-run", help="Show the plan and exit.")] = False,
+    out: Output = "",
+    show_secrets: Annotated[bool, typer.Option("--show-secrets", help="With -o: print Secrets, too.")] = False,
     confirm: options.Confirm = None,
     identity: options.Identity = None,
     as_json: options.Json = False,
@@ -58,7 +69,11 @@ def recover(
 
     if not (what or namespace or labels):
         fail(UsageError("name an object, a kind, a namespace with -n, or labels with -l"), None)
-    asked = _Asked(Wanted(what, namespace, labels, replaces, empty_volumes), confirm, dry_run, as_json)
+    if out not in ("", "yaml") or (out and (as_json or replaces)):
+        fail(UsageError("-o takes yaml, and goes with neither --json nor --replace"), None)
+    asked = _Asked(
+        Wanted(what, namespace, labels, replaces, empty_volumes), confirm, dry_run, as_json, bool(out), show_secrets
+    )
 
     async def through_master() -> None:
         from orchestrator.app.api_servers import find_api
@@ -90,6 +105,8 @@ class _Asked:
     confirm: str | None
     dry_run: bool
     as_json: bool
+    as_yaml: bool
+    show_secrets: bool
 
 
 @contextmanager
@@ -116,6 +133,11 @@ async def _recover(api: ApiServer, name: str, source: Located, reporter: Reporte
 
     made = await plan_recovery(api, source.path, asked.wanted, reporter)
     lines, failed = tuple(recovery_lines(source.address, name, made)), None
+    if asked.as_yaml:
+        with reporter.aside():
+            print_pairs(stderr(), lines)
+        _print_manifests(made, reporter, secrets=asked.show_secrets)
+        return
     if made.written and not asked.dry_run:
         with reporter.aside():
             print_pairs(stderr(), lines)
@@ -128,3 +150,20 @@ async def _recover(api: ApiServer, name: str, source: Located, reporter: Reporte
         print_pairs(stdout(), lines)
     if not asked.dry_run and (error := recovery_error(made, failed or {})):
         raise error
+
+
+def _print_manifests(made: Recovery, reporter: Reporter, *, secrets: bool) -> None:
+    """Print the objects that are missing in the cluster, for `kubectl apply` or Git."""
+    from orchestrator.adapters.yaml import write_yaml
+    from orchestrator.core.snapshots.recovery import Fate
+
+    values = []
+    for it in made.written:
+        if it.fate is Fate.RECONNECT:
+            reporter.note(f"volume {it.key.name} is Released: delete `uid` in its `claimRef`, or run this without -o")
+        elif it.key.resource == "secrets" and not secrets:
+            reporter.note(f"Secret {it.key.full_name} left out: add --show-secrets")
+        else:
+            values.append(dict(it.value))
+    with reporter.aside():
+        print("---\n".join(map(write_yaml, values)), end="", flush=True)

@@ -14,6 +14,7 @@ from tests.demo.certificates import Authority
 from tests.demo.hosts import ETCD_PROGRAMS
 from tests.ports import free_ports
 
+MANIFESTS = Path(__file__).parent / "manifests"
 NAME = "shop-1"
 """The cluster's name in its kubeconfig."""
 START_S = 120.0
@@ -145,6 +146,12 @@ class ControlPlane:
             error.add_note(ended.stderr)
             raise error
         return ended.stdout
+
+    def open_shop(self) -> None:
+        """Create the namespace `shop` and its objects."""
+        self.kubectl("apply", "--server-side", "--force-conflicts", f"--filename={MANIFESTS}/shop.yml")
+        self.kubectl("wait", "--for=condition=Established", "crd/widgets.example.com")
+        self.kubectl("apply", f"--filename={MANIFESTS}/widget.yml")
 
     def snapshot(self, path: Path) -> Path:
         """Save a snapshot of etcd."""

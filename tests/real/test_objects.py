@@ -3,40 +3,59 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Callable
+from pathlib import Path
 from typing import Any
 
 from orchestrator.app.objects import Wanted, find, open_store, read
 from tests.lab.laptop import Laptop
+from tests.real.build import Versions, build_kubernetes
+from tests.real.loopback import MANIFESTS, ControlPlane
 from tests.real.scene import Scene
 
 LEAST_KINDS = 20
 
 
 def test_snapshot_has_every_object_as_the_api_shows_it(scene: Scene, laptop: Laptop) -> None:
-    """An object is compared if nobody has written it between the answer and the backup."""
-    shown = _all_objects(scene)
+    shown = _all_objects(scene.real.kubectl)
     ended = laptop.run("backup", "-i", scene.real.inventory, "--to", laptop.home / "now", "--json")
     assert ended.code == 0, ended
     (path,) = (laptop.home / "now").glob("*.db")
-    stored = [it for it in find(open_store(path), Wanted()) if it.revision in shown]
-    kinds, wrong = set(), {}
+    assert len(_compare(path, shown)) >= LEAST_KINDS
+
+
+def test_every_kind_that_the_api_server_stores_is_read(tmp_path: Path) -> None:
+    with ControlPlane(tmp_path, build_kubernetes(Versions())) as plane:
+        plane.open_shop()
+        plane.kubectl("apply", f"--filename={MANIFESTS}/cluster.yml")
+        resources = plane.kubectl("api-resources", "--verbs=watch", "--no-headers").splitlines()
+        left = {line.split()[-1] for line in resources}
+        for number in range(5):  # controllers may still write some of them
+            shown = _all_objects(plane.kubectl)
+            plane.snapshot(tmp_path / f"{number}.db")
+            if not (left := left - _compare(tmp_path / f"{number}.db", shown)):
+                break
+    assert len(resources) >= 55
+    assert not left
+
+
+def _compare(path: Path, shown: dict[tuple[int, str], Any]) -> set[str]:
+    """Compare each object that nobody has written between the answer and the snapshot. Return their kinds."""
+    stored, kinds, wrong = list(find(open_store(path), Wanted())), set(), {}
     for found, it in zip(read(stored, secrets=True), stored, strict=True):
-        api = shown[it.revision]
-        if found.value["apiVersion"] != api["apiVersion"]:  # stored in an older version than it is shown in
-            continue
-        kinds.add(api["kind"])
-        if _without_null(found.value) != _without_null(api) or found.unknown:
-            wrong[f"{it.key.resource} {it.key.full_name}"] = (found.value, api, found.unknown)
+        if api := not found.fault and shown.get((it.revision, found.value.get("apiVersion", ""))):
+            kinds.add(api["kind"])
+            if _without_null(found.value) != _without_null(api) or found.unknown:
+                wrong[f"{it.key.resource} {it.key.full_name}"] = (found.value, api, found.unknown)
     assert not wrong
-    assert len(kinds) >= LEAST_KINDS, sorted(kinds)
+    return kinds
 
 
-def _all_objects(scene: Scene) -> dict[int, Any]:
-    """Every object that etcd holds, as the API shows it, by the revision that wrote it last."""
-    names = scene.real.kubectl("api-resources", "--verbs=list", "--output=name").split()
+def _all_objects(kubectl: Callable[..., str]) -> dict[tuple[int, str], Any]:
+    """Every object that etcd holds, as the API shows it, by the revision that wrote it last and by its version."""
+    names = kubectl("api-resources", "--verbs=watch", "--output=name").split()
     get = ("get", ",".join(names), "--all-namespaces", "--output=json", "--show-managed-fields")
-    listed = json.loads(scene.real.kubectl(*get))["items"]
-    return {int(version): it for it in listed if (version := it["metadata"].get("resourceVersion"))}
+    return {(int(it["metadata"]["resourceVersion"]), it["apiVersion"]): it for it in json.loads(kubectl(*get))["items"]}
 
 
 def _without_null(value: Any) -> Any:

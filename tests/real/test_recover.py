@@ -17,7 +17,6 @@ from tests.lab.laptop import Ended, Laptop
 from tests.real.build import Versions, build_kubernetes
 from tests.real.loopback import NAME, ControlPlane
 
-MANIFESTS = Path(__file__).parent / "manifests"
 LEAST_KINDS = 30
 PASSWORD = "do-not-print-me"
 _OWN_METADATA = ("uid", "resourceVersion", "creationTimestamp", "generation", "managedFields", "ownerReferences")
@@ -40,9 +39,7 @@ _ASSIGNED = {
 def plane(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ControlPlane]:
     """A cluster with the namespace `shop`, and a snapshot of it."""
     with ControlPlane(tmp_path_factory.mktemp("plane"), build_kubernetes(Versions())) as plane:
-        plane.kubectl("apply", "--server-side", "--force-conflicts", f"--filename={MANIFESTS}/shop.yml")
-        plane.kubectl("wait", "--for=condition=Established", "crd/widgets.example.com")
-        plane.kubectl("apply", f"--filename={MANIFESTS}/widget.yml")
+        plane.open_shop()
         _wait_for_volume(plane)
         plane.snapshot(plane.folder / "snapshot.db")
         yield plane
@@ -113,6 +110,19 @@ def test_a_deleted_namespace_comes_back(plane: ControlPlane) -> None:
 
     again = json.loads(recover(plane, "-n", "shop", "--confirm", NAME, "--json").out)
     assert {it["fate"] for it in again["objects"]} == {"same", "made again"}
+
+
+def test_manifests_are_printed_for_kubectl(plane: ControlPlane) -> None:
+    before = plane.objects()
+    plane.kubectl("delete", "roles,networkpolicies", "--all", "--namespace=shop")
+    plane.kubectl("delete", "secrets", "--field-selector=type=Opaque", "--namespace=shop")
+    ended = recover(plane, "-n", "shop", "-o", "yaml")
+    assert (ended.code, "left out: add --show-secrets" in ended.err) == (0, True), ended
+    assert not plane.kubectl("get", "roles", "--namespace=shop", "--output=name")
+    plane.kubectl("create", "--filename=-", stdin=ended.out)
+    assert {key.split("/")[0] for key in changes(before, plane.objects())} == {"Secret"}
+    plane.kubectl("create", "--filename=-", stdin=recover(plane, "-n", "shop", "-o", "yaml", "--show-secrets").out)
+    assert not changes(before, plane.objects())
 
 
 def test_newer_objects_stay_unless_they_are_to_be_replaced(plane: ControlPlane) -> None:

@@ -14,8 +14,7 @@ from tests import snapshots
 from tests.lab.laptop import Laptop
 from tests.real.build import Versions, build_kubernetes
 from tests.real.cluster import Real
-from tests.real.loopback import ControlPlane
-from tests.real.test_recover import MANIFESTS
+from tests.real.loopback import MANIFESTS, ControlPlane
 from tests.unit.cli.test_rehearse import environment, left, running, wait_until
 
 PROGRAMS = build_kubernetes(Versions())
