@@ -193,8 +193,10 @@ def nagios(
     worse = [it.host for it in found if it.in_trouble] + list(silent)
     code = 2 if newest > critical_after_s else 1 if newest > warn_after_s or worse else 0
     trouble = f"; problems on {', '.join(worse)}" if worse else ""
+    verified = [age_s for it in found if it.verification and (age_s := it.verification.age_s) is not None]
+    last = f"; last verified {duration(min(verified))} ago" if verified else ""
     words = ("OK", "WARNING", "CRITICAL")[code]
-    text = f"ETCD BACKUP {words} - newest good backup is {duration(newest)} old{trouble}"
+    text = f"ETCD BACKUP {words} - newest good backup is {duration(newest)} old{last}{trouble}"
     return Nagios(f"{text} | age={newest}s;{warn_after_s};{critical_after_s}", code)
 
 

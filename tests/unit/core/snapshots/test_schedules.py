@@ -256,3 +256,5 @@ def test_what_people_read() -> None:
 def test_what_people_read_of_a_verification(found: VerificationStatus, words: str) -> None:
     ((_, line),) = status_lines(statuses((standing(verification=found),)), {})
     assert line == f"prod-1-x, 1h old, 5 B, took 2s{words}"
+    told = nagios(statuses((standing(verification=found),)), {}, **LIMITS)
+    assert ("last verified 2h ago" in told.line) is (found.age_s is not None)
