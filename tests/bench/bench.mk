@@ -1,7 +1,7 @@
 # make bench-outage    the outage of a restore: ours, by hand, Ansible (about 10 minutes; ROUNDS=1: 4)
 # make bench-transfer  one file brought to every master over three links: ours, scp, Ansible, pyinfra (25 minutes; SIZE)
 # make bench-real      the outage on real Kubernetes: ours, by hand, Ansible, a peer's order (25 minutes; ROUNDS=1: 9)
-# make bench-line      round trips of a restore over a slow line, without Docker (6 minutes)
+# make bench-line      round trips of a restore over a slow line, without Docker (12 minutes; ROUNDS=1: 4)
 # make bench-memory    the laptop's memory for snapshots of 20 MB, 400 MB and 4 GB (10 GB of disk for a while)
 # make bench-snapshot  `snapshot inspect`, `verify`, `ls`, `get` against `etcdutl snapshot status` and `sha256sum`: time, memory
 # make bench-packed    a packed backup against gunzip and zstd, a salvage against `etcdctl snapshot save`

@@ -14,12 +14,13 @@ import sys
 import tempfile
 from collections import Counter
 from collections.abc import Mapping
+from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import Any
 
 from tests.bench.slow_line import SlowLine
-from tests.bench.traced import AFTER, BEFORE, round_trips
+from tests.bench.traced import AFTER, BEFORE, round_trips, seconds
+from tests.bench.transfer_plot import Bar, Group, plot
 from tests.demo.cluster import NAME, Cluster, hosts
 from tests.demo.host.init import adopt_orphans, end_descendants
 from tests.demo.hosts import Folders
@@ -29,12 +30,15 @@ LINES = ((0, 0.0), (150, 0.0), (150, 0.02), (600, 0.0))
 """Round trips in milliseconds, and the share of segments that are lost."""
 PORT = 2223
 KEYS = 2000
+ROUNDS = int(os.environ.get("ROUNDS", "3"))
 OUTAGE = ("stop", "down", "keep", "commit", "start", "api")
+RED, BLUE = "#e5534b", "#539bf5"
 PAGE = Path("docs/evidence/bench-line.md")
 _PAGE = """# A restore over a slow line
 
 `make bench-line` wrote this page on {date}. It restores the demo's cluster (three masters, two
 workers, {keys:,} keys) through proxies that delay every byte. Load average {load:.1f} on 2 processors.
+Of {rounds} rounds on each line, by turns, this is the one with the median outage.
 
 | round trip | lost | outage | whole run |
 | --: | --: | --: | --: |
@@ -44,12 +48,14 @@ workers, {keys:,} keys) through proxies that delay every byte. Load average {loa
 {ratios}
 ```
 
-Round trips that follow one another: {outage} in the outage, {run} in the whole run. By phase, at the
-slowest line:
+Round trips that follow one another: {outage} in the outage, {run} in the whole run. They are
+counted at the slowest line.
 
-| part | round trips |
-| --- | --: |
+| part | round trips | {lines} |
+| --- | --: | --: | --: | --: | --: |
 {trips}
+
+![Seconds of each phase](bench-line.svg)
 
 A round trip is a question to one or more hosts and the last answer. Opening the connections takes
 six more. The whole run ends with *release*: what is read for the report does not count.
@@ -58,8 +64,18 @@ etcd and SSH are real. The Kublr agent, kubelet, API server and Docker are stand
 """
 
 
-async def restore(story: Story, round_trip_ms: int, loss: float) -> dict[str, Any]:
-    """Restore the cluster over such a line. Return the result that the command prints."""
+@dataclass(frozen=True, slots=True)
+class Round:
+    """One restore: its own figures, and seconds and round trips by part."""
+
+    outage_s: float
+    total_s: float
+    seconds: Mapping[str, float]
+    trips: Counter[str]
+
+
+async def restore(story: Story, round_trip_ms: int, loss: float) -> Round:
+    """Restore the cluster over such a line."""
     cluster = story.cluster
     inventory = cluster.inventory.with_name(f"line-{round_trip_ms}.yml")
     inventory.write_text(cluster.inventory.read_text().replace(f"port: {Folders.ssh_port}", f"port: {PORT}"))
@@ -74,8 +90,9 @@ async def restore(story: Story, round_trip_ms: int, loss: float) -> dict[str, An
         printed, _ = await process.communicate()
     if process.returncode:
         raise SystemExit(f"the restore at {round_trip_ms} ms ended with {process.returncode}")
-    result: dict[str, Any] = json.loads(printed)
-    return result
+    result, log = json.loads(printed), log_of(story)
+    trips = round_trips(log, round_trip_ms / 1000) if round_trip_ms else Counter()
+    return Round(result["outage_s"], result["total_s"], seconds(log), trips)
 
 
 def log_of(story: Story) -> Path:
@@ -90,22 +107,38 @@ async def measure(folder: Path) -> None:
         known = cluster.ssh / "known_hosts"
         known.write_text(known.read_text() + known.read_text().replace(f"]:{Folders.ssh_port}", f"]:{PORT}"))
         await story.write_and_back_up()
-        results = {line: await restore(story, *line) for line in LINES}
-        trips = round_trips(log_of(story), LINES[-1][0] / 1000)
+        rounds = [{line: await restore(story, *line) for line in LINES} for _ in range(ROUNDS)]
     finally:
         await cluster.switch_off()
-    text = page(results, trips)
-    PAGE.write_text(text)
-    print(text)
+    results = {line: sorted((it[line] for it in rounds), key=lambda it: it.outage_s)[ROUNDS // 2] for line in LINES}
+    PAGE.write_text(page(results))
+    PAGE.with_suffix(".svg").write_text(picture(results))
+    print(page(results))
 
 
-def page(results: Mapping[tuple[int, float], Mapping[str, Any]], trips: Counter[str]) -> str:
+def picture(results: Mapping[tuple[int, float], Round]) -> str:
+    """Return the SVG for the fastest and the slowest line."""
+    groups = [
+        Group(
+            f"{line[0]} ms round trip",
+            [Bar(part, took_s, RED if part in OUTAGE else BLUE) for part, took_s in results[line].seconds.items()],
+        )
+        for line in (LINES[0], LINES[-1])
+    ]
+    return plot("Where the time goes", "Red phases are the outage. Each group has its own scale.", groups)
+
+
+def page(results: Mapping[tuple[int, float], Round]) -> str:
     """Return the whole page. The hold, with which phase stop begins, precedes the outage."""
     times = [
-        f"| {ms} ms | {loss:.0%} | {it['outage_s']:.1f} s | {it['total_s']:.1f} s |"
-        for (ms, loss), it in results.items()
+        f"| {ms} ms | {loss:.0%} | {it.outage_s:.1f} s | {it.total_s:.1f} s |" for (ms, loss), it in results.items()
     ]
-    direct_s, slow_s, lossy_s, slowest_s = (results[line]["outage_s"] for line in LINES)
+    trips = results[LINES[-1]].trips
+    parts = [
+        f"| {part} | {trips[part]} | {' | '.join(f'{it.seconds.get(part, 0):.1f} s' for it in results.values())} |"
+        for part in reversed(trips)
+    ]
+    direct_s, slow_s, lossy_s, slowest_s = (results[line].outage_s for line in LINES)
     ratios = (
         f"ratio outage-at-150ms-vs-direct-and-1.6s: {slow_s / (direct_s + 1.6):.2f} (goal 1.0)",
         f"ratio outage-at-600ms-vs-direct-and-6.5s: {slowest_s / (direct_s + 6.5):.2f} (goal 1.0)",
@@ -119,7 +152,9 @@ def page(results: Mapping[tuple[int, float], Mapping[str, Any]], trips: Counter[
         times="\n".join(times),
         outage=sum(trips[phase] for phase in OUTAGE) - 1,
         run=sum(number for part, number in trips.items() if part not in (BEFORE, AFTER)),
-        trips="\n".join(f"| {part} | {trips[part]} |" for part in reversed(trips)),
+        rounds=ROUNDS,
+        lines=" | ".join(f"{ms} ms{', lossy' if loss else ''}" for ms, loss in LINES),
+        trips="\n".join(parts),
     )
 
 

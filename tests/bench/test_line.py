@@ -6,7 +6,9 @@ import json
 from dataclasses import asdict
 from pathlib import Path
 
-from tests.bench.traced import Call, round_trips
+import pytest
+
+from tests.bench.traced import Call, round_trips, seconds
 
 
 def test_calls_side_by_side_count_once_and_starting_a_shell_counts(tmp_path: Path) -> None:
@@ -21,3 +23,4 @@ def test_calls_side_by_side_count_once_and_starting_a_shell_counts(tmp_path: Pat
     log = tmp_path / "calls.jsonl"
     log.write_text("".join(f"{json.dumps(asdict(call))}\n" for call in calls))
     assert round_trips(log, 0.6) == {"claim": 3, "stop": 1, "stage": 3}
+    assert seconds(log) == pytest.approx({"claim": 2.0, "stop": 0.9, "stage": 2.0})

@@ -13,6 +13,7 @@ from collections import Counter
 from collections.abc import AsyncIterator, Sequence
 from contextvars import ContextVar
 from dataclasses import asdict, dataclass
+from itertools import pairwise
 from pathlib import Path
 from typing import Any
 
@@ -44,7 +45,7 @@ class Call:
 def round_trips(log: Path, round_trip_s: float) -> Counter[str]:
     """Count the round trips of each part that followed one another: from the last call back to the first, each time to
     the one that ended last before."""
-    calls = [Call(**json.loads(line)) for line in log.read_text().splitlines()]
+    calls = _calls(log)
     asked = [call for call in calls if not call.is_stream]
     found: Counter[str] = Counter()
     now_s = max(call.ended_s for call in asked)
@@ -55,6 +56,20 @@ def round_trips(log: Path, round_trip_s: float) -> Counter[str]:
         found[last.part] += int((now_s - last.ended_s) / round_trip_s) if flowed else 0
         now_s = last.began_s
     return found
+
+
+def seconds(log: Path) -> dict[str, float]:
+    """Return the seconds of each part: from its first call to the first one of the next part."""
+    calls = sorted(_calls(log), key=lambda call: call.began_s)
+    began: dict[str, float] = {}
+    for call in calls:
+        began.setdefault(call.part, call.began_s)
+    edges = pairwise((*began.values(), max(call.ended_s for call in calls)))
+    return {part: end_s - start_s for part, (start_s, end_s) in zip(began, edges, strict=True)}
+
+
+def _calls(log: Path) -> list[Call]:
+    return [Call(**json.loads(line)) for line in log.read_text().splitlines()]
 
 
 class Trace:
