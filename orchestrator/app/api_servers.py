@@ -9,7 +9,7 @@ from orchestrator.app import refusals
 from orchestrator.app.cluster import Cluster
 from orchestrator.core.hosts.api_calls import Answer, Answers, Door, Request, ask_script, calls, read_answers
 from orchestrator.core.hosts.network import peer_address
-from orchestrator.core.model.outcome import LONG_ANSWER_BYTES_MAX
+from orchestrator.core.model.outcome import Failure
 from orchestrator.errors import UnreachableError, ours
 
 
@@ -31,8 +31,10 @@ class HostApi:
         return tuple(found)
 
     async def call(self, requests: Sequence[Request]) -> Answers:
-        """The answers to the requests of one call."""
-        output = await self.cluster.look(self.host, ask_script(self.door, requests), LONG_ANSWER_BYTES_MAX)
+        """The answers to the requests of one call, or of two if the objects are too large for one."""
+        output = await self.cluster.look(self.host, ask_script(self.door, requests))
+        if output.failure is Failure.TOO_LONG and (half := len(requests) // 2):
+            return Answers((*await self.ask(requests[:half]), *await self.ask(requests[half:])))
         if output.exit_code != 0:
             return Answers(fault=output.detail or output.stderr.decode("utf-8", "replace").strip())
         return read_answers(output.text, len(requests))

@@ -13,7 +13,7 @@ from orchestrator.app.terminal import stop_on_signals, sudo_password
 from orchestrator.core.hosts.distro import Distro
 from orchestrator.core.inventory.inventory import Inventory, Role
 from orchestrator.core.model.call import Script
-from orchestrator.core.model.outcome import ANSWER_BYTES_MAX, Command, Output
+from orchestrator.core.model.outcome import Command, Output
 from orchestrator.core.scripts import Scripts
 from orchestrator.core.text import count
 from orchestrator.core.transfer.relay import Relay
@@ -57,9 +57,9 @@ class Cluster:
         """The command that runs this script."""
         return script.command(self.scripts[script.file])
 
-    async def look(self, host: str, script: Script, most_bytes: int = ANSWER_BYTES_MAX) -> Output:
+    async def look(self, host: str, script: Script, file_bytes: int = 0) -> Output:
         """The host's answer to a read-only script, or the reason why there is none."""
-        remote, command = self.opened[host], replace(self.command(script), most_bytes=most_bytes)
+        remote, command = self.opened[host], replace(self.command(script), file_bytes=file_bytes)
         return remote if isinstance(remote, Output) else await remote.look(command)
 
     async def observe(self, hosts: Collection[str] | None = None, *, all_must_answer: bool = True) -> Seen:

@@ -3,15 +3,13 @@
 from __future__ import annotations
 
 import asyncio
-import hashlib
-import json
-import re
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from orchestrator import __version__
 from orchestrator.adapters.journal import read_journal
 from orchestrator.app.cluster import Cluster
+from orchestrator.app.host_plans import other_version, read_plans
 from orchestrator.app.identity import run_folder
 from orchestrator.app.refusals import refuse_blocked
 from orchestrator.core.checks import left_out
@@ -19,7 +17,7 @@ from orchestrator.core.hosts.facts import parse_facts
 from orchestrator.core.hosts.view import Claim
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.call import Script
-from orchestrator.core.model.outcome import LONG_ANSWER_BYTES_MAX, ActRecord, Output
+from orchestrator.core.model.outcome import ActRecord, Output
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.plans.agreed import (
     agreed_plan,
@@ -35,7 +33,6 @@ from orchestrator.core.text import listed
 from orchestrator.distros.common import parse_claim
 from orchestrator.engine.observe import refuse_silent
 from orchestrator.errors import HaltedError, LockedError, UsageError, ours
-from orchestrator.ports import HostError
 
 _MOST_AHEAD = 1000
 """Attempts that a master may know and most others not: those that died while they settled the masters."""
@@ -72,58 +69,13 @@ class RunState:
 
     async def plans(self, cluster: Cluster) -> dict[str, Plan | None]:
         """The plan that each master has; None for one that cannot be read. Raises HaltedError if no master has any."""
-        plans: dict[str, Plan | None] = {}
-        errors: list[HaltedError] = []
-        for name, sha256 in self.plan_hosts.items():
-            if plans.get(sha256):
-                continue
-            path = f"{cluster.inventory.host(name).paths.state}/{self.run}/plan.json"
-            plans[sha256] = None
-            try:
-                text = b"".join([chunk async for chunk in cluster.remotes[name].read(path, LONG_ANSWER_BYTES_MAX)])
-                if hashlib.sha256(text).hexdigest() == sha256:
-                    plans[sha256] = _parse(text, self.run)
-            except HostError:
-                continue
-            except HaltedError as error:
-                errors.append(error)
-        if not any(plans.values()):
-            unknown = HaltedError(f"no master has the plan of run {self.run}: the run has not begun; make a new plan")
-            raise errors[0] if errors else unknown
-        return {name: plans[sha256] for name, sha256 in self.plan_hosts.items()}
+        return await read_plans(cluster, self.run, self.plan_hosts)
 
     async def plan(self, cluster: Cluster) -> Plan:
         """The plan to show, also if the masters differ. Raises HaltedError."""
         plan = likely_plan(await self.plans(cluster))
         assert plan is not None
         return plan
-
-
-def _parse(text: bytes, run: str) -> Plan:
-    """Parse a plan from a host. Raises HaltedError if another version of this program made it."""
-    try:
-        plan = Plan.model_validate_json(text)
-    except ValueError as error:
-        raise HaltedError(_other_version(run, _version_in(text))) from error
-    if plan.run != run:
-        raise HaltedError(f"the plan in the folder of run {run} is not its own")
-    return plan
-
-
-def _version_in(text: bytes) -> str:
-    try:
-        found = json.loads(text)
-    except (ValueError, RecursionError):
-        return "unknown"
-    version = str(found.get("tool_version")) if isinstance(found, dict) else ""
-    return version if re.fullmatch(r"[0-9][0-9a-z.+]{0,30}", version) else "unknown"
-
-
-def _other_version(run: str, version: str) -> str:
-    return (
-        f"run {run} was planned by orchestrator {version}; this version cannot carry out its plan; "
-        f"install orchestrator {version} to resume it"
-    )
 
 
 @dataclass(frozen=True, slots=True)
@@ -164,7 +116,7 @@ def refuse_foreign(cluster: Cluster, plan: Plan) -> None:
     """Raises HaltedError if a plan that only its hosts know would run anything that is not ours."""
     found = foreign_parts(plan, cluster.inventory, cluster.scripts)
     if found and plan.tool_version != __version__:
-        raise HaltedError(_other_version(plan.run, plan.tool_version))
+        raise HaltedError(other_version(plan.run, plan.tool_version))
     if found:
         raise HaltedError(
             f"the masters' plan of run {plan.run} has parts that are not from this program or from your inventory: "

@@ -27,6 +27,7 @@ from orchestrator.core.runs.markers import number
 from orchestrator.core.snapshots import api_rehearsal
 from orchestrator.core.snapshots.rehearsal import LOG_BYTES, Rehearsal, read_rehearsal, within_s
 from orchestrator.core.timeouts import MARK_S
+from orchestrator.engine.host_file import read_text
 from orchestrator.engine.observe import refuse_silent
 from orchestrator.errors import LockedError, OrchestratorError, RefusedError, again
 from orchestrator.etcd.contents import Contents, ContentsReader
@@ -116,8 +117,7 @@ class _There:
 
     async def listed(self) -> str:
         """What the API server has listed. Raises HostError."""
-        pieces = self._remote.read(f"{self._folder}/steps/{SERVE}/{self._attempt}/listed")
-        return b"".join([piece async for piece in pieces]).decode("utf-8", "replace")
+        return await read_text(self._remote, f"{self._folder}/steps/{SERVE}/{self._attempt}/listed")
 
     async def remove(self) -> None:
         """Delete what was sent. If that fails, the next rehearsal on this host does it."""

@@ -15,6 +15,7 @@ from orchestrator.adapters.yaml import read_yaml
 from orchestrator.app.cluster import Cluster, open_cluster
 from orchestrator.app.snapshot_locations import located
 from orchestrator.core.hosts.discovery import (
+    NODE_BYTES,
     NODES_MAX,
     PAGE_NODES,
     Members,
@@ -23,6 +24,7 @@ from orchestrator.core.hosts.discovery import (
     nodes_look,
     read_nodes,
 )
+from orchestrator.core.hosts.questions import Names
 from orchestrator.core.hosts.view import MasterView
 from orchestrator.core.inventory.draft import Draft, DraftHost, cluster_name, name_for
 from orchestrator.core.inventory.draft_text import text_of
@@ -40,6 +42,11 @@ from orchestrator.etcd.kubernetes import Node
 from orchestrator.etcd.members import AnswerError
 from orchestrator.etcd.nodes import NodesReader
 from orchestrator.ports import Reporter
+
+_ALONE = (
+    "whether there are more masters: on a new disk, etcd forgets the others; if there are, ask another one, or name a "
+    "backup with --snapshot"
+)
 
 Confirm = Callable[[Mapping[str, str]], Awaitable[bool]]
 """Asks the operator whether these host keys are right: fingerprints by host."""
@@ -99,7 +106,7 @@ async def find_cluster(
     )
     async with _opened(draft, confirm, reporter) as (cluster, draft):
         silent = {host: why_silent(it) for host, it in cluster.opened.items() if isinstance(it, Output)}
-    return Found(draft, silent, unknown)
+    return Found(draft, silent, (*unknown, _ALONE) if len(masters) == 1 and backup is None else unknown)
 
 
 @asynccontextmanager
@@ -144,10 +151,11 @@ async def _recognise(cluster: Cluster, seed: Draft) -> tuple[str, MasterView]:
 async def _nodes(cluster: Cluster, view: MasterView) -> tuple[tuple[Node, ...], tuple[str, ...]]:
     """All Nodes, and a sentence if they are unknown."""
     nodes: list[Node] = []
-    after = ""
+    after, names = "", Names()
     try:
         for _ in range(NODES_MAX // PAGE_NODES):
             page, after = read_nodes(await cluster.look(view.host, nodes_look(view, after)), after)
+            names.keep(repr(page), len(page) * NODE_BYTES)
             nodes += page
             if not after:
                 return tuple(nodes), ()

@@ -15,6 +15,7 @@ from orchestrator.core.plans.join import Join
 from orchestrator.core.plans.summary import COPY_BYTES_PER_S
 from orchestrator.core.text import printable
 from orchestrator.core.timeouts import RESTART_S
+from orchestrator.engine.host_file import read_text
 from orchestrator.errors import RefusedError
 from orchestrator.ports import HostError
 
@@ -75,10 +76,10 @@ async def tell_result(cluster: Cluster, plan: Plan, host: str) -> None:
         return
     (data,) = (fact.data for fact in plan.facts if fact.host == host)
     try:
-        said = b"".join([chunk async for chunk in cluster.remotes[host].read(f"{data}/command-result")])
+        said = await read_text(cluster.remotes[host], f"{data}/command-result")
     except HostError:
-        said = b""  # the proof does not depend on it
-    cluster.reporter.note(f"{host}: the pod answered: {printable(said.decode('utf-8', 'replace')) or 'nothing'}")
+        said = ""  # the proof does not depend on it
+    cluster.reporter.note(f"{host}: the pod answered: {printable(said) or 'nothing'}")
 
 
 def _of_masters(findings: tuple[Finding, ...], masters: list[str]) -> tuple[Finding, ...]:

@@ -17,6 +17,18 @@ _ALONE = frozenset(("-d", "--detach", "-i", "--interactive", "-t", "--tty", "-it
 """Options of `docker run` without a value."""
 
 
+class Expansions:
+    """Limits what variables add to one pod or unit: a few that repeat each other would fill the laptop's memory."""
+
+    def __init__(self) -> None:
+        self._characters_left = 1 << 16
+
+    def replace(self, reference: str, value: str) -> str:
+        """The value; beyond the limit, the reference stays."""
+        self._characters_left -= len(value)
+        return value if self._characters_left >= 0 else reference
+
+
 def programs(words: Sequence[str]) -> Iterator[str]:
     """The names of the programs that a command line starts."""
     if script := script_of(words):

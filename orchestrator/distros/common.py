@@ -42,6 +42,7 @@ FACTS = {
 
 _UNIT = re.compile(r"[\w:.\\@-]+", re.ASCII)
 """Units are named in commands for the operator."""
+_RUNTIMES = ("docker", "containerd", "crio")
 _SECONDS = re.compile(r"-?[0-9]{1,12}")
 
 
@@ -66,7 +67,7 @@ def read_basics(host: Host, facts: Mapping[str, str], clock_offset_s: float) -> 
         live_restore=bool(facts.get("live_restore", "").strip()),
         selinux_enforces=facts.get("selinux_enforces", "").strip() == "1",
         runtimes=parse_units(facts.get("runtime_units", "")),
-        hung_runtimes=tuple(name for name in facts.get("hung_runtimes", "").split() if _UNIT.fullmatch(name)),
+        hung_runtimes=tuple(name for name in _RUNTIMES if name in facts.get("hung_runtimes", "").split()),
         kubelet_health=facts.get("kubelet_health", "").strip(),
     )
     claimed = "claim" in facts and host.role is not Role.WORKER  # runs claim masters: a worker has no say in it

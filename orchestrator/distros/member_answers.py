@@ -73,7 +73,7 @@ def _last_parts(answer: str) -> tuple[str, ...]:
 
 def parse_trust(facts: dict[str, str]) -> Trust:
     """Parse the output of `templates/host/lib/certificate.sh` and the lines of sha256sum."""
-    shown = [line.split("\t") for line in facts.get("certificates_shown", "").splitlines()]
+    shown = [line.split("\t") for line in facts.get("certificates_shown", "").splitlines()[:2]]  # peer, client
     sums = [line.split("  ", 1) for line in facts.get("shared_files", "").splitlines() if "  " in line]
     return Trust(
         certificates=tuple(

@@ -8,12 +8,13 @@ from __future__ import annotations
 
 import posixpath
 import re
+from collections import ChainMap
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any
 
 from orchestrator.core.hosts.static_pods import Part
-from orchestrator.distros.command import SHELLS, on_host, programs, script_of
+from orchestrator.distros.command import SHELLS, Expansions, on_host, programs, script_of
 from orchestrator.distros.host_yaml import read_documents
 from orchestrator.distros.settings import SettingsError, Words, environment_settings, flag_settings, flags
 
@@ -22,8 +23,8 @@ ManifestError = SettingsError
 NAMESPACE = "kube-system"
 _MUST_EXIST = ("File", "Directory", "Socket", "CharDevice", "BlockDevice")  # Kubernetes, "Volumes", hostPath
 _REFERENCE = re.compile(r"\$\$|\$\(([^()]*)\)")
-_MOST_REPEATED = 8192
-"""Characters that references may add to one text: variables that double each other would fill the laptop's memory."""
+_PATH_MAX = 512
+"""Every flag may repeat a volume's path."""
 _PARTS = {part.value: part for part in Part}
 
 
@@ -106,53 +107,55 @@ def parse_pod(text: str, path: str) -> Pod:
         raise ManifestError(f"{path} is not a pod: it needs `kind: Pod` and a `spec`")
     metadata = _mapping(_mapping(document).get("metadata"))
     volumes = {
-        str(volume.get("name")): str(source)
+        _text(volume.get("name")): _text(source)
         for volume in _mappings(spec.get("volumes"))
         if (source := _mapping(volume.get("hostPath")).get("path"))
     }
+    expansions = Expansions()
     return Pod(
-        name=str(metadata.get("name") or ""),
-        namespace=str(metadata.get("namespace") or "default"),
-        containers=tuple(_container(entry, spec, volumes) for entry in _mappings(spec.get("containers"))),
+        name=_text(metadata.get("name")),
+        namespace=_text(metadata.get("namespace") or "default"),
+        containers=tuple(_container(entry, spec, volumes, expansions) for entry in _mappings(spec.get("containers"))),
         volumes=volumes,
         required=tuple(
-            volumes[str(volume.get("name"))]
+            volumes[_text(volume.get("name"))]
             for volume in _mappings(spec.get("volumes"))
-            if _mapping(volume.get("hostPath")).get("type") in _MUST_EXIST and str(volume.get("name")) in volumes
+            if _mapping(volume.get("hostPath")).get("type") in _MUST_EXIST and _text(volume.get("name")) in volumes
         ),
         aliases={
-            str(name): str(entry.get("ip"))
+            _text(name): _text(entry.get("ip"))
             for entry in _mappings(spec.get("hostAliases"))
             for name in _list(entry.get("hostnames"))
         },
     )
 
 
-def _container(entry: dict[str, Any], spec: dict[str, Any], volumes: Mapping[str, str]) -> Container:
+def _container(
+    entry: dict[str, Any], spec: dict[str, Any], volumes: Mapping[str, str], expansions: Expansions
+) -> Container:
     variables: dict[str, str] = {}
     for variable in _mappings(entry.get("env")):
-        name = str(variable.get("name"))
+        name = _text(variable.get("name"))
         # What `valueFrom` sets is known to kubelet alone: the reference stays, and whoever needs the value sees that.
         unknown = "value" not in variable and "valueFrom" in variable
-        variables[name] = f"$({name})" if unknown else _expanded(_text(variable.get("value")), variables)
+        variables[name] = f"$({name})" if unknown else _expanded(variable.get("value"), variables, expansions)
     words = [*_list(entry.get("command")), *_list(entry.get("args"))]
-    mounts = {
-        posixpath.normpath(str(mount.get("mountPath"))): posixpath.normpath(
-            posixpath.join(
-                volumes[str(mount.get("name"))],
-                _expanded(_text(mount.get("subPath") or mount.get("subPathExpr")), variables),
+    mounts = {}
+    for mount in _mappings(entry.get("volumeMounts")):
+        if volume := volumes.get(_text(mount.get("name"))):
+            below = _expanded(mount.get("subPath") or mount.get("subPathExpr"), variables, expansions)
+            if len(volume + below) > _PATH_MAX:
+                raise ManifestError(f"the volume {volume[:80]} has a path of more than {_PATH_MAX} characters")
+            mounts[posixpath.normpath(_text(mount.get("mountPath")))] = posixpath.normpath(
+                posixpath.join(volume, below)
             )
-        )
-        for mount in _mappings(entry.get("volumeMounts"))
-        if str(mount.get("name")) in volumes
-    }
     return Container(
-        name=str(entry.get("name")),
+        name=_text(entry.get("name")),
         image=_text(entry.get("image")),
-        words=tuple(_expanded(_text(word), variables) for word in words),
+        words=tuple(_expanded(word, variables, expansions) for word in words),
         environment=variables,
         volumes=mounts,
-        context=_mapping(spec.get("securityContext")) | _mapping(entry.get("securityContext")),
+        context=ChainMap(_mapping(entry.get("securityContext")), _mapping(spec.get("securityContext"))),
         ports=frozenset(_ports(entry, on_host=spec.get("hostNetwork") is True)),
     )
 
@@ -165,15 +168,17 @@ def _ports(entry: dict[str, Any], *, on_host: bool) -> Iterator[int]:
             yield number
 
 
-def _expanded(text: str, variables: Mapping[str, str]) -> str:
+def _expanded(text: object, variables: Mapping[str, str], expansions: Expansions) -> str:
     """Replace `$(NAME)` by the variable's value. An unknown name stays, and `$$` means `$`."""
-    if sum(len(variables.get(found[1], "")) for found in _REFERENCE.finditer(text)) > _MOST_REPEATED:
-        return text
-    return _REFERENCE.sub(lambda found: "$" if found[1] is None else variables.get(found[1], found[0]), text)
+
+    def value(found: re.Match[str]) -> str:
+        return "$" if found[1] is None else expansions.replace(found[0], variables.get(found[1], found[0]))
+
+    return _REFERENCE.sub(value, _text(text))
 
 
 def _text(value: object) -> str:
-    return "" if value is None else str(value)
+    return "" if value is None or isinstance(value, list | dict | set) else str(value)
 
 
 def _list(value: object) -> list[Any]:

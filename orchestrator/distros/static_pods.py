@@ -9,6 +9,7 @@ from __future__ import annotations
 import posixpath
 import shlex
 from collections.abc import Iterator, Mapping, Sequence
+from itertools import islice
 
 from orchestrator.core.hosts.static_pods import Part, StaticPod
 from orchestrator.core.inventory.inventory import Host
@@ -17,18 +18,23 @@ from orchestrator.distros.host_files import READ
 from orchestrator.distros.pod import Container, ManifestError, Pod, parse_pod
 
 FACTS = {"lib/pod_facts.sh": "static_pod_* unread_pods"}
+_FILES_MAX, _CHARACTERS_MAX = 100, 100_000
+"""What that script prints at most. A host may not keep to it."""
+_FLAGS_MAX = 500
+"""kube-apiserver knows about 200."""
 
 
 def manifests(facts: Mapping[str, str]) -> dict[str, str]:
     """The text of each manifest by its path."""
     texts = (text.partition("\n") for name, text in facts.items() if name.startswith("static_pod_"))
-    return {path: text for path, _, text in texts}
+    return {path: text for path, _, text in islice(texts, _FILES_MAX) if len(text) <= _CHARACTERS_MAX}
 
 
 def read_pods(host: Host, facts: Mapping[str, str]) -> tuple[tuple[StaticPod, ...], tuple[Finding, ...]]:
     """The static pods of a host, and what is wrong with them. A file that an open run has moved away counts if no
     file in kubelet's folder runs the same part."""
-    pods, findings = [], [_too_many(host, path) for path in facts.get("unread_pods", "").splitlines()]
+    unread = facts.get("unread_pods", "").splitlines()[:_FILES_MAX]
+    pods, findings = [], [_too_many(host, path) for path in unread]
     for path, text in manifests(facts).items():
         try:
             pods.append(_static_pod(path, parse_pod(text, path)))
@@ -42,7 +48,10 @@ def read_pods(host: Host, facts: Mapping[str, str]) -> tuple[tuple[StaticPod, ..
 
 
 def _static_pod(path: str, pod: Pod) -> StaticPod:
+    """Raises ManifestError."""
     own = [container for container in pod.containers if container.part] or list(pod.containers)
+    if own and len(own[0].flags) > _FLAGS_MAX:
+        raise ManifestError(f"{path} has more than {_FLAGS_MAX} flags")
     return StaticPod(
         path=path,
         part=pod.part,

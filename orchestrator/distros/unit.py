@@ -13,12 +13,15 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
 from orchestrator.core.text import whole_number
+from orchestrator.distros.command import Expansions
 
 PROPERTIES = ("ExecStart", "Environment", "EnvironmentFiles", "User", "WorkingDirectory", "RootDirectory")
 """The properties that `templates/host/lib/unit_facts.sh` asks for, in this order."""
 
 FACTS = {"lib/unit_facts.sh": "*_environment_* *_unit"}
 
+_CHARACTERS_MAX = 200_000
+"""Of a property or a file; etcd's have 2,000. The patterns take 250 bytes of memory for each character."""
 _TOKEN = re.compile(r'"((?:[^"\\]|\\.)*)"|(\S+)', re.DOTALL)
 _ESCAPE = re.compile(r"\\([0-7]{3}|x[0-9a-fA-F]{2}|.)", re.DOTALL)
 _ESCAPED = {"a": "\a", "b": "\b", "f": "\f", "n": "\n", "r": "\r", "t": "\t", "v": "\v"}
@@ -54,7 +57,8 @@ def parse_service(properties: str, files: Sequence[str]) -> Service:
         environment.update(parse_environment_file(text))
     # a(sasbttttuii): number of commands; the first one's program, number of words, words; then its last run
     count = whole_number(start[2]) if len(start) > 2 else 0
-    argv = tuple(word for raw in start[3 : 3 + count] for word in _expanded(raw, environment))
+    expansions = Expansions()
+    argv = tuple(word for raw in start[3 : 3 + count] for word in _expanded(raw, environment, expansions))
     user, folder, root = ("".join(values.get(name, [])[:1]) for name in PROPERTIES[3:])
     files_of_unit = tuple(values.get("EnvironmentFiles", [])[1::2])  # a(sb): each with whether it may be missing
     return Service(argv, environment, files_of_unit, user, folder.lstrip("!") or "/", root)
@@ -70,7 +74,10 @@ def read_service(name: str, facts: Mapping[str, str]) -> Service:
 
 def _values(line: str) -> list[str]:
     """Parse `as 2 "A=b" "C=d"` -> `2`, `A=b`, `C=d`."""
-    found = [_unescaped(quoted) if quoted or not plain else plain for quoted, plain in _TOKEN.findall(line)]
+    found = [
+        _unescaped(quoted) if quoted or not plain else plain
+        for quoted, plain in _TOKEN.findall(line, 0, _CHARACTERS_MAX)
+    ]
     return found[1:]
 
 
@@ -86,21 +93,24 @@ def _unescaped(text: str) -> str:
     return _ESCAPE.sub(character, text)
 
 
-def _expanded(word: str, environment: Mapping[str, str]) -> list[str]:
+def _expanded(word: str, environment: Mapping[str, str], expansions: Expansions) -> list[str]:
     """Expand variables: a word `$NAME` becomes one word for each word of its value; `${NAME}` splits nothing."""
     if _NAME.fullmatch(word[1:]) and word.startswith("$"):
-        value = environment.get(word[1:], "")
+        value = expansions.replace(word, environment.get(word[1:], ""))
         try:
             return shlex.split(value)
         except ValueError:  # an open quote: systemd keeps it unchanged
             return value.split()
-    return [_VARIABLE.sub(lambda found: "$" if found[1] == "$" else environment.get(found[2], ""), word)]
+    return [_VARIABLE.sub(lambda it: expansions.replace(it[0], environment.get(it[2], "")) if it[2] else "$", word)]
 
 
 def parse_environment_file(text: str) -> dict[str, str]:
     """Parse the variables of an EnvironmentFile. A quote counts only at the beginning of a value. A value may continue
     on the next line, within quotes or after a backslash. Lines without an assignment are ignored."""
-    return {name: _joined(quoted) + _escaped(plain).rstrip() for name, quoted, plain in _ASSIGNMENT.findall(text)}
+    return {
+        name: _joined(quoted) + _escaped(plain).rstrip()
+        for name, quoted, plain in _ASSIGNMENT.findall(text, 0, _CHARACTERS_MAX)
+    }
 
 
 def _joined(quoted: str) -> str:

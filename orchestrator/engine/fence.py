@@ -12,6 +12,7 @@ from orchestrator.core.model.plan import Plan
 from orchestrator.core.runs.markers import fenced, is_later
 from orchestrator.core.runs.progress import resume
 from orchestrator.core.timeouts import FENCE_LOOK_S, SETTLE_WAIT_S
+from orchestrator.engine.host_file import read_text
 from orchestrator.errors import HaltedError, LockedError, OrchestratorError, UnreachableError, ours
 from orchestrator.ports import Remote
 
@@ -48,8 +49,7 @@ class Fence:
         """Raises LockedError if a later attempt has taken over: then that attempt judges what failed."""
 
         async def newest(name: str, state: str) -> str:
-            chunks = [chunk async for chunk in self.remotes[name].read(f"{state}/{self.plan.run}/attempt")]
-            return b"".join(chunks).decode().strip()
+            return await read_text(self.remotes[name], f"{state}/{self.plan.run}/attempt")
 
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(FENCE_LOOK_S):

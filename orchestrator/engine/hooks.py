@@ -18,6 +18,7 @@ from orchestrator.core.model.outcome import Command, Ended, Outcome
 from orchestrator.core.model.plan import Plan, Step
 from orchestrator.core.runs.markers import was_cut_off
 from orchestrator.core.timeouts import FENCE_LOOK_S
+from orchestrator.engine.host_file import read_text
 from orchestrator.ports import Clock, HostError, Remote
 
 _DID_NOT_RUN = 125
@@ -92,7 +93,6 @@ class Hooks:
         """The newest attempt on that host; empty if the host does not say."""
         path = f"{host.paths.state}/{self.plan.run}/attempt"
         try:
-            said = b"".join([chunk async for chunk in self.remotes[host.name].read(path)])
-            return said.decode("utf-8", "replace").strip()
+            return await read_text(self.remotes[host.name], path)
         except HostError:
             return ""

@@ -21,6 +21,7 @@ from pydantic import (
     TypeAdapter,
     ValidationError,
 )
+from pydantic_core import from_json
 
 from orchestrator.etcd.ids import hex_id
 
@@ -48,6 +49,8 @@ def _from_base64(text: object) -> bytes:
 
 HexId = Annotated[str, BeforeValidator(_as_hex)]
 Bytes = Annotated[bytes, BeforeValidator(_from_base64)]
+Many = Annotated[tuple[T, ...], Field(fail_fast=True, max_length=20_000)]
+"""Each item, and each error, takes a kilobyte."""
 
 
 class _Answer(BaseModel):
@@ -61,8 +64,8 @@ class Member(_Answer):
 
     id: HexId
     name: str = ""
-    peer_urls: tuple[str, ...] = Field(validation_alias="peerURLs")
-    client_urls: tuple[str, ...] = Field((), validation_alias="clientURLs")
+    peer_urls: Many[str] = Field(validation_alias="peerURLs")
+    client_urls: Many[str] = Field((), validation_alias="clientURLs")
     is_learner: bool = Field(False, validation_alias="isLearner")
 
 
@@ -98,7 +101,7 @@ class Status(_Answer):
     version: str
     size_bytes: int = Field(0, validation_alias="dbSize")
     leader: HexId | None = None
-    errors: tuple[str, ...] = ()
+    errors: Many[str] = ()
 
 
 class KeyValue(_Answer):
@@ -113,12 +116,12 @@ class Range(_Answer):
 
     revision: int = Field(validation_alias=AliasPath("header", "revision"))
     count: int = 0
-    kvs: tuple[KeyValue, ...] = ()
+    kvs: Many[KeyValue] = ()
 
 
 def parse_members(body: str) -> tuple[Member, ...]:
     """Parse the peer port's ``/members``. Raises ``AnswerError``, like all parsers here."""
-    return _parse(tuple[Member, ...], "/members", body)
+    return _parse(Many[Member], "/members", body)
 
 
 def parse_hash_kv(body: str) -> HashKv:
@@ -155,11 +158,11 @@ def _adapter(kind: type[T]) -> TypeAdapter[T]:
 
 def _parse(kind: type[T], path: str, body: str) -> T:
     try:
-        return _adapter(kind).validate_json(body)
+        return _adapter(kind).validate_python(from_json(body))  # `validate_json` copies its input into each error
     except ValidationError as error:
         first = error.errors(include_url=False)[0]
         where = ".".join(str(part) for part in first["loc"])
         said = f"{where}: {first['msg']}" if where else first["msg"]
-        raise AnswerError(
-            f"etcd's answer on {path}: {said}; the answer begins with {body[:_SHOWN_CHARACTERS]!r}"
-        ) from error
+    except ValueError as error:
+        said = f"Invalid JSON: {error}"
+    raise AnswerError(f"etcd's answer on {path}: {said}; the answer begins with {body[:_SHOWN_CHARACTERS]!r}")

@@ -32,7 +32,7 @@ async def hostile(sshd: Sshd, folder: Path, functions: str = "") -> AsyncIterato
         assert (await remote.look(Command(("echo", "hello")))).text == "hello\n"
 
 
-@pytest.mark.parametrize("text", ["yes", "yes >&2"])
+@pytest.mark.parametrize("text", ["yes", "yes >&2", "yes | head -n 1000000"])
 async def test_endless_answer_is_cut_off(sshd: Sshd, tmp_path: Path, text: str) -> None:
     async with hostile(sshd, tmp_path) as remote:
         output = await remote.look(Command(("look.sh",), text))
@@ -43,7 +43,7 @@ async def test_only_a_look_that_expects_much_gets_it(sshd: Sshd, tmp_path: Path)
     look = Command(("head", "-c", "10000000", "/dev/zero"))
     async with hostile(sshd, tmp_path) as remote:
         assert (await remote.look(look)).failure is Failure.TOO_LONG
-        assert (await remote.look(replace(look, most_bytes=11_000_000))).stdout == bytes(10_000_000)
+        assert (await remote.look(replace(look, file_bytes=11_000_000))).stdout == bytes(10_000_000)
 
 
 @pytest.mark.parametrize(

@@ -104,7 +104,7 @@ async def test_program_has_empty_stdin(remote: Remote) -> None:
 
 
 async def test_large_output_arrives_whole(remote: Remote) -> None:
-    output = await remote.look(replace(script("head -c 20000000 /dev/zero | tr '\\0' x"), most_bytes=20_000_000))
+    output = await remote.look(replace(script("head -c 20000000 /dev/zero | tr '\\0' x"), file_bytes=20_000_000))
     assert output.stdout == b"x" * 20_000_000
 
 

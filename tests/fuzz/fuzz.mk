@@ -8,8 +8,6 @@ $(FUZZ_READY): $(VENV_READY)
 
 .PHONY: fuzz
 fuzz: $(FUZZ_READY)
-	@mkdir -p .fuzz
-	cd .fuzz && ../.venv/bin/python -m tests.fuzz -max_total_time=$(SECONDS) . ../tests/fuzz/corpus
-	@end=$$(($$(date +%s) + $(SECONDS))); while [ "$$(date +%s)" -lt "$$end" ]; do \
-		EXAMPLES=100 .venv/bin/python -m pytest -q -n auto -m "not slow" tests/unit/test_hostile_hosts.py || exit 1; \
-	done
+	@mkdir -p .fuzz/snapshots
+	cd .fuzz && ../.venv/bin/python -m tests.fuzz.snapshots -max_total_time=$(SECONDS) snapshots ../tests/fuzz/corpus
+	cd .fuzz && ../.venv/bin/python -m tests.fuzz.hosts -max_total_time=$(SECONDS) hosts

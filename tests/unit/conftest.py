@@ -13,11 +13,8 @@ from hypothesis import HealthCheck, settings
 from tests.unit.screens import clock, printed  # noqa: F401 - fixtures
 from tests.unit.templates.host import SHELLS
 
-# The same examples every time, unless `make fuzz` looks for new ones.
-always_the_same = "EXAMPLES" not in os.environ
-settings.register_profile(
-    "patient", deadline=None, derandomize=always_the_same, suppress_health_check=[HealthCheck.too_slow]
-)
+# The same examples every time: `make fuzz` looks for new ones.
+settings.register_profile("patient", deadline=None, derandomize=True, suppress_health_check=[HealthCheck.too_slow])
 settings.load_profile("patient")
 
 

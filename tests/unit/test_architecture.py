@@ -48,7 +48,7 @@ EFFECTS = {
 
 OUTER = {
     "errors": set(),
-    "etcd": {"pydantic", "crc32c"},
+    "etcd": {"pydantic", "pydantic_core", "crc32c"},
     "core": {"pydantic", "pydantic_core", "jinja2"},
     "distros": {"yaml"},
     "ports": set(),

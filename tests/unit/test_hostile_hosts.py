@@ -11,7 +11,6 @@ import contextlib
 import dataclasses
 import importlib
 import inspect
-import os
 import re
 import shlex
 import time
@@ -63,8 +62,8 @@ PROCESSOR_S = 10.0
 """For 50,000 characters. A parser needs some milliseconds for it; one that is quadratic needs minutes."""
 
 hostile = st.lists(st.sampled_from(WORDS) | st.text(max_size=9), max_size=9).map("".join) | st.sampled_from(WORDS)
-few = settings(max_examples=int(os.environ.get("EXAMPLES", "20")))
-"""`make fuzz` asks for more."""
+few = settings(max_examples=20)
+"""`make fuzz` tries many more."""
 
 
 @dataclass(frozen=True)

@@ -48,7 +48,7 @@ class SshRemote:
         words, text = look_words(command)
         try:
             return await self._shell.ask_again(
-                words, text, as_root=command.as_root, timeout_s=command.timeout_s, most_bytes=command.most_bytes
+                words, text, as_root=command.as_root, timeout_s=command.timeout_s, file_bytes=command.file_bytes
             )
         except NoAnswerError as error:
             detail = error.detail

@@ -26,6 +26,7 @@ from orchestrator.adapters.ssh.streams import PIECE_BYTES, WORDS_BYTES, TooLongE
 from orchestrator.core.inventory.declared import Sudo
 from orchestrator.core.model.outcome import ANSWER_BYTES_MAX, Failure, Output
 from orchestrator.core.timeouts import LOGIN_S
+from orchestrator.etcd.weight import TOO_HEAVY, WEIGHT_MAX, weight
 
 MOST_CHANNELS = 8
 READY = 3
@@ -147,7 +148,7 @@ class Shell:
         return process
 
     async def ask(
-        self, words: Sequence[str], text: bytes, *, as_root: bool, timeout_s: float, most_bytes: int
+        self, words: Sequence[str], text: bytes, *, as_root: bool, timeout_s: float, file_bytes: int
     ) -> Output:
         """Run a command to its end, once. Raises NoAnswerError (unreachable, sudo, or timeout)."""
         async with self._channels:
@@ -158,24 +159,26 @@ class Shell:
                 with _errors_as_no_answer(self.line):
                     async with asyncio.timeout(timeout_s):
                         send(process, marked(words, text))
-                        return await self._answer(process, most_bytes, alive_s, as_root=as_root)
+                        return await self._answer(process, file_bytes, alive_s, as_root=as_root)
             except TimeoutError as error:
                 what = f"{shlex.join(words[:6])} took longer than {timeout_s:g} s"
                 raise NoAnswerError(Failure.TIMEOUT, f"{self.line.endpoint.name}: {what}") from error
             finally:
                 process.close()
 
-    async def _answer(self, process: Process, most_bytes: int, alive_s: float | None, *, as_root: bool) -> Output:
+    async def _answer(self, process: Process, file_bytes: int, alive_s: float | None, *, as_root: bool) -> Output:
         """Read all that a command says. Its first word must come within ``alive_s``.
 
         What stands before its mark is not its own. Without a mark it has not begun: that alone decides, for sudo also
         warns of things that do no harm, such as a host's name that does not resolve.
         """
-        streams = read_marked(process.stdout, most_bytes), self._read_stderr(process, alive_s)
+        streams = read_marked(process.stdout, file_bytes or ANSWER_BYTES_MAX), self._read_stderr(process, alive_s)
         (before, answer), (warned, errors) = await asyncio.gather(*streams)
         await process.wait_closed()
         if answer is None:
             raise self._not_begun(process, before + warned, as_root=as_root)
+        if not file_bytes and weight(answer) > WEIGHT_MAX:
+            raise NoAnswerError(Failure.TOO_LONG, f"{self.line.endpoint.name}: {TOO_HEAVY}")
         return Output(self.exit_code(process), answer, errors or b"")
 
     async def _read_stderr(self, process: Process, alive_s: float | None) -> tuple[bytes, bytes | None]:
@@ -212,12 +215,12 @@ class Shell:
         *,
         as_root: bool = True,
         timeout_s: float,
-        most_bytes: int = ANSWER_BYTES_MAX,
+        file_bytes: int = 0,
     ) -> Output:
         """Run a command like ``ask``, and repeat it over a new connection if one breaks."""
         for _ in range(_MOST_BREAKS):
             try:
-                return await self.ask(words, text, as_root=as_root, timeout_s=timeout_s, most_bytes=most_bytes)
+                return await self.ask(words, text, as_root=as_root, timeout_s=timeout_s, file_bytes=file_bytes)
             except NoAnswerError as error:
                 if not is_worth_retrying(error):
                     raise

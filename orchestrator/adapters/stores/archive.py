@@ -36,6 +36,8 @@ def _files(archive: tarfile.TarFile, most_bytes: int) -> Iterator[HostFile]:
     left_bytes = 2 * most_bytes
     for entry in archive:
         path = f"/{entry.name.lstrip('/')}"
+        if archive.pax_headers:  # each entry would get a copy
+            raise ValueError("it has a global header")
         if entry.islnk():  # a second name of a file: it gets a copy
             entry = archive.getmember(entry.linkname)
         kind = _KINDS.get(entry.type)

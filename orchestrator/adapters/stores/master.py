@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Mapping
-from dataclasses import replace
 
 from orchestrator.core.model.call import Script
-from orchestrator.core.model.outcome import LONG_ANSWER_BYTES_MAX, Output
+from orchestrator.core.model.outcome import Output
 from orchestrator.core.snapshots.backups import MOST_FACTS_BYTES, Kept, belongs, beside, kept
 from orchestrator.core.text import whole_number
 from orchestrator.core.timeouts import HASH_S, LOOK_S
@@ -18,7 +17,7 @@ async def backups_on(remote: Remote, folder: str, scripts: Mapping[str, str], cl
     """The backups in a folder of a master; with a cluster's name, its own. Raises UsageError."""
     values: dict[str, str | tuple[str, ...]] = {"folder": folder, "bytes": str(MOST_FACTS_BYTES)}
     script = Script(file="observe/backups.sh", values=values, timeout_s=LOOK_S)
-    output = await remote.look(replace(script.command(scripts[script.file]), most_bytes=LONG_ANSWER_BYTES_MAX))
+    output = await remote.look(script.command(scripts[script.file]))
     if output.exit_code != 0:
         why = output.detail or output.stderr.decode("utf-8", "replace").strip()
         raise UsageError(f"{remote.name}: cannot list {folder}: {why}")

@@ -13,6 +13,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import TYPE_CHECKING
 
+from orchestrator.core.hosts.questions import NAMES_BYTES_MAX, Names
 from orchestrator.core.model.cost import (
     FIRST_NAMES,
     TELLING,
@@ -26,21 +27,19 @@ from orchestrator.core.model.cost import (
 from orchestrator.core.text import at_utc
 from orchestrator.etcd.contents import Contents
 from orchestrator.etcd.keyindex import ABSENT, KeyIndex
-from orchestrator.etcd.registry import ObjectKey, read_key
+from orchestrator.etcd.registry import read_key
 
 if TYPE_CHECKING:
     from orchestrator.core.hosts.view import MasterView
+
+OTHER_NAMESPACES = "(others)"
+_ROW_BYTES, _NAME_BYTES = 2000, 60
 
 
 @dataclass(slots=True)
 class _Tally:
     total: int = 0
     names: list[str] = field(default_factory=list)
-
-    def add(self, key: ObjectKey, most: int | None) -> None:
-        self.total += 1
-        if most is None or len(self.names) < most:
-            self.names.append(key.full_name)
 
     def result(self) -> Changes:
         return Changes(total=self.total, names=tuple(self.names))
@@ -49,7 +48,7 @@ class _Tally:
 class Comparison:
     """Consumes live keys one by one, then reports what differs.
 
-    Memory grows with the number of resources and namespaces; it grows with the names only if ``every_name`` is set.
+    Memory is limited unless ``every_name`` is set: after some thousand rows, further namespaces share one.
     """
 
     def __init__(self, index: KeyIndex, prefix: str, snapshot_revision: int, *, every_name: bool = False) -> None:
@@ -58,10 +57,11 @@ class Comparison:
         self._snapshot_revision = snapshot_revision
         self._every_name = every_name
         self._tallies: dict[tuple[str, str, Change], _Tally] = {}
+        self._names = Names()
         self._one_history = True
 
     def add(self, user_key: bytes, mod_revision: int) -> None:
-        """Add a live key and the revision that last wrote it."""
+        """Add a live key and the revision that last wrote it. Raises ``AnswerError`` if names take too much memory."""
         was = self._index.take(user_key)
         if was == mod_revision:
             return
@@ -82,8 +82,19 @@ class Comparison:
 
     def _count(self, user_key: bytes, change: Change) -> None:
         key = read_key(self._prefix, user_key)
-        most = None if self._every_name else TELLING_NAMES if key.resource in TELLING else FIRST_NAMES
-        self._tallies.setdefault((key.resource, key.namespace, change), _Tally()).add(key, most)
+        place = key.resource, key.namespace, change
+        if key.namespace and place not in self._tallies and self._names.used_bytes > NAMES_BYTES_MAX // 2:
+            place = key.resource, OTHER_NAMESPACES, change
+        tally = self._tallies.setdefault(place, _Tally())
+        tally.total += 1
+        if self._every_name:
+            tally.names.append(key.full_name)
+        elif len(tally.names) < (TELLING_NAMES if key.resource in TELLING else FIRST_NAMES):
+            if change is Change.CREATED:  # all other names are the snapshot's
+                self._names.keep(
+                    key.resource + key.namespace + key.full_name, _NAME_BYTES if tally.names else _ROW_BYTES
+                )
+            tally.names.append(key.full_name)
 
     def _row(self, resource: str, namespace: str) -> ResourceCost:
         found = {

@@ -67,5 +67,7 @@ def refuse_endless(page: Page, before: int) -> None:
     """Raise ``AnswerError`` if pages like this one would never end. ``before`` counts the keys of earlier pages."""
     if before + page.of_keys > KEYS_MAX:
         raise AnswerError(f"it counts more than {KEYS_MAX:,} keys")
+    if len(page.keys) > PAGE_KEYS:
+        raise AnswerError(f"a page has more than {PAGE_KEYS:,} keys")
     if page.further and len(page.keys) != PAGE_KEYS:
         raise AnswerError(f"a page has {len(page.keys):,} of {PAGE_KEYS:,} keys, but is not the last")

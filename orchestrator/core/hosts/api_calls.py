@@ -19,7 +19,7 @@ from orchestrator.core.timeouts import ANSWER_S
 JSON, MERGE_PATCH, APPLY_PATCH = "application/json", "application/merge-patch+json", "application/apply-patch+yaml"
 """Media types of a body. YAML includes JSON."""
 _REQUESTS, _BODY_BYTES = 15, 1 << 20
-"""The most that one call of a host's script passes on. Each answer may have 2 MiB, and all must fit a long one."""
+"""The most that one call of a host's script passes on."""
 
 
 @dataclass(frozen=True, slots=True)

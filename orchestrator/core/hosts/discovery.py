@@ -16,12 +16,16 @@ from orchestrator.core.model.outcome import Output
 from orchestrator.etcd.kubernetes import Node, read_node
 from orchestrator.etcd.members import AnswerError
 from orchestrator.etcd.objects import ObjectError
+from orchestrator.etcd.weight import TOO_HEAVY, WEIGHT_MAX, weight
 
 PAGE_NODES = 50
 """A Node takes up to 50 kB: it lists the images that it has."""
 
 NODES_MAX = 20_000
 """Kubernetes supports 5,000."""
+
+NODE_BYTES = 1000
+"""The memory for a Node and its lines in the inventory, without its names."""
 
 Members = Mapping[str, Sequence[str]]
 """The peer URLs of each member, by its name."""
@@ -47,6 +51,8 @@ def read_nodes(output: Output, after: str = "") -> tuple[tuple[Node, ...], str]:
     found = read_range(output.stdout)
     nodes = []
     for pair in found.kvs:
+        if weight(pair.value) > WEIGHT_MAX // 2:  # base64 has hidden it so far
+            raise AnswerError(TOO_HEAVY)
         try:
             nodes.append(read_node(pair.value))
         except ObjectError:

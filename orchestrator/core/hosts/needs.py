@@ -57,12 +57,14 @@ def users_of(path: str, pods: Iterable[StaticPod]) -> str:
 
 
 FACTS = {"lib/needs.sh": "missing_needs needed_certificates"}
+_NEEDS_MAX = 1000
+"""Each may become a finding. A control plane has about 50."""
 
 
 def read_needs(facts: Mapping[str, str]) -> StartNeeds:
     """Parse the output of `templates/host/lib/needs.sh`."""
-    missing = [line.partition(" ")[::2] for line in facts.get("missing_needs", "").splitlines()]
-    shown = [line.split("\t") for line in facts.get("needed_certificates", "").splitlines()]
+    missing = [line.partition(" ")[::2] for line in facts.get("missing_needs", "").splitlines()[:_NEEDS_MAX]]
+    shown = [line.split("\t") for line in facts.get("needed_certificates", "").splitlines()[:_NEEDS_MAX]]
     return StartNeeds(
         certificates=tuple(
             Certificate(path, state, ends, frozenset())

@@ -7,6 +7,23 @@ from orchestrator.core.hosts.http import parse_http
 from orchestrator.core.hosts.packed import unpack
 from orchestrator.core.model.outcome import ANSWER_BYTES_MAX
 from orchestrator.etcd.members import AnswerError, Range, parse_range
+from orchestrator.etcd.weight import TOO_HEAVY, WEIGHT_MAX, weight
+
+NAMES_BYTES_MAX = 24 << 20
+"""The memory for names that are kept from page to page."""
+
+
+class Names:
+    """Counts the memory for the names that a reader keeps. A host can make up millions of them."""
+
+    def __init__(self) -> None:
+        self.used_bytes = 0
+
+    def keep(self, name: str, entry_bytes: int) -> None:
+        """Count a name and what is kept with it. Raises ``AnswerError`` if there is no room."""
+        self.used_bytes += len(name) * (1 if name.isascii() else 4) + entry_bytes
+        if self.used_bytes > NAMES_BYTES_MAX:
+            raise AnswerError(f"the names in its keys take more than {NAMES_BYTES_MAX >> 20} MiB")
 
 
 def peer_values(etcd: EtcdConfig) -> dict[str, str]:
@@ -38,7 +55,10 @@ def client_values(etcd: EtcdConfig) -> dict[str, str]:
 
 def read_range(stdout: bytes) -> Range:
     """Parse an answer about keys, packed or not. Raises ``AnswerError`` with the member's own words if it refused."""
-    answer = parse_http(b"".join(unpack(memoryview(stdout), ANSWER_BYTES_MAX)).decode("utf-8", "replace"))
+    unpacked = b"".join(unpack(memoryview(stdout), ANSWER_BYTES_MAX))
+    if weight(unpacked) > WEIGHT_MAX:
+        raise AnswerError(TOO_HEAVY)
+    answer = parse_http(unpacked.decode("utf-8", "replace"))
     if not answer.status:
         raise AnswerError("no answer on its client port")
     if answer.status != 200:

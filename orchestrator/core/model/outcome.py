@@ -7,11 +7,8 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 
 ANSWER_BYTES_MAX = 8 << 20
-"""What a host may send. Parsed, it takes many times that. A page of keys, or the addresses of 10,000 Services, has
-2 MB."""
-
-LONG_ANSWER_BYTES_MAX = 32 << 20
-"""The same for what grows with the cluster: its objects, its backups, the plan for thousands of workers."""
+"""What a host may say, if it is not too heavy (`etcd/weight.py`). A page of keys, or the addresses of 10,000 Services,
+has 2 MB."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -20,8 +17,8 @@ class Command:
 
     With a ``script`` (a text for ``sh``), ``argv[0]`` is the script's name, the rest are its arguments, and
     ``values`` are set as variables before it runs. ``leaves_daemon`` marks a command that starts services: it must not
-    pass the host's lock on to them, or the lock would stay taken as long as they live. A look fails if it prints more
-    than ``most_bytes``.
+    pass the host's lock on to them, or the lock would stay taken as long as they live. A look with ``file_bytes``
+    prints no words but a file, of at most that size.
     """
 
     argv: tuple[str, ...]
@@ -30,7 +27,7 @@ class Command:
     timeout_s: float = 60.0
     as_root: bool = True
     leaves_daemon: bool = False
-    most_bytes: int = ANSWER_BYTES_MAX
+    file_bytes: int = 0
 
     @property
     def words(self) -> tuple[str, ...]:

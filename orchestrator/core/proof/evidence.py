@@ -17,7 +17,7 @@ from enum import StrEnum
 from orchestrator.core.hosts.etcd_config import EtcdConfig
 from orchestrator.core.hosts.facts import parse_facts
 from orchestrator.core.hosts.http import parse_http
-from orchestrator.core.hosts.questions import client_values, peer_values
+from orchestrator.core.hosts.questions import Names, client_values, peer_values
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.cost import MASTERS, NODES, ResourceCount
 from orchestrator.core.model.plan import MasterFacts
@@ -30,6 +30,7 @@ from orchestrator.etcd.members import AnswerError, HashKv, Status, parse_hash_kv
 from orchestrator.etcd.registry import read_key
 
 _LEASES, _NODE_LEASES = "leases", "kube-node-lease"
+_ROW_BYTES = 600
 _ALARM = re.compile(r"alarm:(\w+)")
 
 
@@ -165,15 +166,20 @@ class Census:
     _nodes: list[str] = field(default_factory=list)
     _node_leases: dict[str, int] = field(default_factory=dict)
     _api_servers: dict[str, int] = field(default_factory=dict)
+    _names: Names = field(default_factory=Names)
 
     def add(self, key: bytes, mod_revision: int) -> None:
+        """Count a live key. Raises ``AnswerError`` if names take too much memory."""
         found = read_key(self.prefix.encode(), key)
+        is_lease = (found.resource, found.namespace) == (_LEASES, _NODE_LEASES)
+        if is_lease or found.resource in (NODES, MASTERS) or found.resource not in self._counts:
+            self._names.keep(found.resource + found.name, _ROW_BYTES)
         self._counts[found.resource] += 1
         if found.resource == NODES:
             self._nodes.append(found.name)
         elif found.resource == MASTERS:
             self._api_servers[found.name] = mod_revision
-        elif (found.resource, found.namespace) == (_LEASES, _NODE_LEASES):
+        elif is_lease:
             self._node_leases[found.name] = mod_revision
 
     def resources(self, planned: tuple[ResourceCount, ...]) -> tuple[ResourceEvidence, ...]:

@@ -6,12 +6,13 @@ import re
 
 MOST = 200
 """Characters of a host's log in one reason."""
+_LINE_MAX = 20_000  # the pattern takes 250 bytes of memory for each character
 _VALUE = r'"{}":"((?:\\.|[^"\\])*)"'
 
 
 def no_answer(last_words: str) -> str:
     """Say that a member does not answer. ``last_words`` is the newest fatal line of its log; empty if there is none."""
-    why = " ".join(_message(last_words).split())
+    why = " ".join(_message(last_words[:_LINE_MAX]).split())
     return f"etcd has ended: {why[:MOST]}" if why else "no answer on the peer port yet"
 
 

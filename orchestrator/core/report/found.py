@@ -8,11 +8,6 @@ from orchestrator.core.inventory.draft import Draft
 from orchestrator.core.report.documents import InitDocument
 from orchestrator.core.text import listed
 
-_ALONE = (
-    "whether there are more masters: on a new disk, etcd forgets the others; if there are, ask another one, or name a "
-    "backup with --snapshot"
-)
-
 
 def found_lines(
     path: str, draft: Draft, silent: Mapping[str, str], unknown: Sequence[str]
@@ -24,7 +19,7 @@ def found_lines(
         yield "etcd", draft.etcd
     for group, hosts in draft.groups:
         yield group.replace("_", " "), listed([host.name for host in hosts])
-    for sentence in (*unknown, *([_ALONE] if len(draft.masters) == 1 else [])):
+    for sentence in unknown:
         yield "unknown", sentence
     for why in silent.values():
         yield "no login", why

@@ -9,12 +9,13 @@ from dataclasses import dataclass
 from datetime import datetime
 from itertools import pairwise
 
-from pydantic import ValidationError
+from pydantic_core import from_json
 
 from orchestrator.core.hosts.view import MasterView
 from orchestrator.errors import NextStep, UsageError
 from orchestrator.etcd.frozen import Frozen, canonical_json
 from orchestrator.etcd.snapshot import SnapshotFacts
+from orchestrator.etcd.weight import WEIGHT_MAX, model_weight
 
 ENDING, FACTS_ENDING, SECRETS_ENDING = ".db", ".json", ".secrets.tar.age"
 _FILE = re.compile(r"(?P<name>.+?)\.db(\.zst|\.gz)?(\.age)?", re.DOTALL)
@@ -108,9 +109,11 @@ def facts_text(facts: BackupFacts | ScheduledFacts) -> str:
 
 def read_facts(text: bytes) -> BackupFacts | ScheduledFacts | None:
     """Parse a facts file of either kind; None if it is something else."""
+    if model_weight(text) > WEIGHT_MAX:
+        return None
     for kind in (BackupFacts, ScheduledFacts):
-        with suppress(ValidationError):
-            return kind.model_validate_json(text)
+        with suppress(ValueError):
+            return kind.model_validate(from_json(text))
     return None
 
 

@@ -13,9 +13,11 @@ host_facts() {
     told kill_user_processes
     grep -hs '^KillUserProcesses=' /etc/systemd/logind.conf /etc/systemd/logind.conf.d/*.conf /etc/elogind/logind.conf
     told hostname && read -r name </proc/sys/kernel/hostname && echo "$name"
-    told fib_trie && cat /proc/net/fib_trie 2>/dev/null
+    # With IPVS each Service has six lines here. The table Main repeats the addresses of the table Local.
+    told fib_trie && sed -n '/^Main:/,/^[A-Z]/d; s/^ */ /; /32 host LOCAL/{x;p;x;p;}; h' /proc/net/fib_trie 2>/dev/null
     told if_inet6 && cat /proc/net/if_inet6 2>/dev/null
-    told routes && cat /proc/net/route 2>/dev/null
+    # Default routes, and those without a gateway: there may be another one for each Node.
+    told routes && grep -E '^Iface|^([^[:space:]]+[[:space:]]+){1,2}00000000' /proc/net/route 2>/dev/null
     units=$(systemctl show --property=Id,LoadState,ActiveState,FragmentPath -- "$@" 2>/dev/null)
     told units && echo "$units"
     told units_sha256

@@ -22,5 +22,7 @@ agent_facts() { # UNIT...: the last one is the runtime. It is asked only while i
         [ -n "$hung" ] || ! systemctl is-active --quiet -- "$runtime" 2>/dev/null ||
             timeout 10 docker info 2>/dev/null | grep 'Live Restore Enabled: true'
     } | fact live_restore
-    timeout 20 "$agent" validate 2>/dev/null | fact kublr_validate
+    seconds=15
+    [ -z "$hung" ] || seconds=5 # it may wait for a runtime, which has had its time
+    timeout "$seconds" "$agent" validate 2>/dev/null | fact kublr_validate
 }

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import tracemalloc
+
 import pytest
 
 from orchestrator.distros.host_yaml import read_documents
@@ -10,6 +12,7 @@ from orchestrator.distros.pod import parse_pod
 LAYERS = 12
 REPEATED = "a0: &a0 [x]\n" + "".join(f"a{at}: &a{at} [{', '.join([f'*a{at - 1}'] * 9)}]\n" for at in range(1, LAYERS))
 """31 billion values in 600 characters."""
+MERGED = "a0: &a0 {x: 1}\n" + "".join(f"a{at}: &a{at} {{<<: [*a{at - 1}, *a{at - 1}]}}\n" for at in range(1, 40))
 
 
 @pytest.mark.parametrize(
@@ -21,8 +24,10 @@ REPEATED = "a0: &a0 [x]\n" + "".join(f"a{at}: &a{at} [{', '.join([f'*a{at - 1}']
         ("a: 2001-13-45", "month must be in"),
         ("a: " + "9" * 5000, "digits"),
         ("a: {", "expected"),
+        (MERGED, "anchors repeat too much"),
+        ("a: !!bool x", "x"),
     ],
-    ids=["repeated", "endless", "deep", "date", "number", "damaged"],
+    ids=["repeated", "endless", "deep", "date", "number", "damaged", "merged", "tag"],
 )
 def test_what_cannot_be_read_is_a_value_error(text: str, why: str) -> None:
     with pytest.raises(ValueError, match=why):
@@ -39,3 +44,17 @@ def test_variables_that_double_each_other_stay_small() -> None:
     variables = parse_pod(text, "etcd.yaml").containers[0].environment
     assert variables["v3"] == "x" * 32
     assert sum(map(len, variables.values())) < 1 << 20
+
+
+def test_containers_share_what_their_pod_sets() -> None:
+    context = ", ".join(f"k{at}: 1" for at in range(2000))
+    tracemalloc.start()
+    try:
+        parse_pod(f"kind: Pod\nspec: {{securityContext: {{{context}}}, containers: [{'{},' * 500}]}}", "etcd.yaml")
+        assert tracemalloc.get_traced_memory()[1] < 5 << 20
+    finally:
+        tracemalloc.stop()
+
+
+def test_a_list_is_no_text() -> None:
+    assert parse_pod("kind: Pod\nspec: {containers: [{image: [a]}]}", "etcd.yaml").containers[0].image == ""

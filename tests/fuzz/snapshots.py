@@ -1,4 +1,4 @@
-"""`python -m tests.fuzz [libFuzzer's options] FOLDER...`: hostile bytes for the snapshot reader, guided by coverage.
+"""`python -m tests.fuzz.snapshots [libFuzzer's options] FOLDER...`: hostile snapshots, guided by coverage.
 
 A finding is anything except an answer or one of the reader's own errors, more than 10 s for one file, or more than
 1 GB. libFuzzer prints executions, coverage and findings, and writes the bytes of a finding to a file `crash-...`.

@@ -1,0 +1,52 @@
+"""`python -m tests.fuzz.hosts [libFuzzer's options] FOLDER`: hostile words of hosts, guided by coverage.
+
+An input replaces a part of one fact of a real master. Its first bytes choose the fact, the part, and who reads it: one
+parser, or a distribution and then all checks. A finding is any error but the parser's own, more than 10 s, or 1 GB.
+"""
+
+from __future__ import annotations
+
+import struct
+import sys
+from itertools import product
+from pathlib import Path
+
+import atheris
+
+with atheris.instrument_imports(include=["orchestrator"]):
+    from orchestrator.distros import DISTROS
+    from tests.unit.distros.recordings import recorded
+    from tests.unit.test_hostile_hosts import PARSERS, WORDS, checked, declared_facts, seen
+
+LIMITS = ["-timeout=10", "-rss_limit_mb=1024", "-max_len=8192", "-print_final_stats=1"]
+MASTER = recorded("master")
+FACTS = sorted({*MASTER, *declared_facts()})
+TARGETS = tuple(PARSERS.values())
+HEAD = struct.Struct("<BBHH")
+
+
+def read(data: bytes) -> None:
+    target, which, start, cut = HEAD.unpack_from(data.ljust(HEAD.size))
+    fact = FACTS[which % len(FACTS)]
+    real = MASTER.get(fact, "")
+    start %= len(real) + 1
+    text = real[:start] + data[HEAD.size :].decode("utf-8", "replace") + real[start + cut :]
+    if target < len(TARGETS):
+        TARGETS[target].call(text)
+    else:
+        checked(seen(tuple(DISTROS)[target % len(DISTROS)], MASTER | {fact: text}))
+
+
+def seed(folder: Path) -> None:
+    """Write inputs to start from: each hostile word for each parser, and in the middle of each fact."""
+    folder.mkdir(parents=True, exist_ok=True)
+    heads = [HEAD.pack(target, 0, 0, 0xFFFF) for target in range(len(TARGETS))]
+    heads += [HEAD.pack(0xFF, which, len(MASTER.get(fact, "")) // 2, 1) for which, fact in enumerate(FACTS)]
+    for number, (head, word) in enumerate(product(heads, WORDS)):
+        (folder / f"seed-{number}").write_bytes(head + word.encode())
+
+
+if __name__ == "__main__":
+    seed(Path(sys.argv[-1]))
+    atheris.Setup([sys.argv[0], *LIMITS, *sys.argv[1:]], read)
+    atheris.Fuzz()
