@@ -115,13 +115,20 @@ def old_files(files: str, kept: str) -> tuple[str, ...]:
 
     Both texts have lines `device inode birth size path`. The device number may change at a reboot, so it is
     ignored. Without birth times (0) the inode decides: the old ones stay in use, as the old data itself or by a link.
+    Database and log may be on two disks, so each is compared with its own kind.
     """
-    before = {tuple(line.split(" ", 3)[1:3]) for line in kept.splitlines() if line.count(" ") >= 4}
-    return tuple(
-        line.split(" ", 4)[4]
-        for line in files.splitlines()
-        if line.count(" ") >= 4 and tuple(line.split(" ", 3)[1:3]) in before and line.endswith(("/snap/db", ".wal"))
-    )
+    before = _identities(kept)
+    return tuple(path for identity, path in _identities(files).items() if identity in before)
+
+
+def _identities(files: str) -> dict[tuple[str, str, bool], str]:
+    """Return the paths of database and logs by inode, birth time, and whether it is a log."""
+    rows = (line.split(" ", 4) for line in files.splitlines() if line.count(" ") >= 4)
+    return {
+        (inode, birth, path.endswith(".wal")): path
+        for _, inode, birth, _, path in rows
+        if path.endswith(("/snap/db", ".wal"))
+    }
 
 
 def has_member_files(files: str) -> bool:

@@ -7,7 +7,7 @@
 {% include "host/lib/facts.sh" %}
 {% include "host/lib/hashkv.sh" %}
 {% include "host/lib/ask_client.sh" %}
-{% include "host/lib/files.sh" %}
+{% include "host/lib/member_files.sh" %}
 {% include "host/lib/last_words.sh" %}
 # Once it is started, wait here for its first answer: a new login every few moments would cost the host more.
 give_up=0
@@ -31,7 +31,10 @@ if [ -n "$at" ]; then
 elif [ "$give_up" != 0 ]; then
     last_words etcd "$starts" | fact last_words
 fi
-stat_files '%d %i %W %s %n' "$member" ${wal:+"$wal"} 2>/dev/null | fact files
+{
+    stat_files '%d %i %W %s %n' "$member"
+    [ -z "$wal" ] || stat_wal '%d %i %W %s wal/%n' "$wal" # not what is below: the old log is kept there
+} 2>/dev/null | fact files
 fact kept <"$state/$run/kept"
 [ ! -e "$state/$run/witnessed" ] || fact witnessed <"$state/$run/witnessed"
 for name in restore.db command; do [ ! -e "$data/$name" ] || echo "$name"; done | fact armed

@@ -195,14 +195,34 @@ def without_birth_times(host: FakeHost) -> None:
     host.program("stat", 'format=$(printf %s "$2" | sed s/%W/0/g)\nshift 2\nexec /usr/bin/stat -c "$format" "$@"')
 
 
-def restored_files(host: FakeHost) -> str:
+def restored_files(host: FakeHost, **values: object) -> str:
     """Replace the member's files by new ones, as the vendor's agent may do it, and list them as the proof does."""
     shutil.rmtree(host.member)
     host.write_member()
     asked = peer_values("https://127.0.0.1:1", ABSENT) | client_values("", ABSENT, ABSENT)
-    where = {"state": host.state, "run": RUN, "data": host.root / "data", "member": host.member}
+    where = {"state": host.state, "run": RUN, "data": host.root / "data", "member": host.member, **values}
     shown = host.facts("start/is_restored.sh", **asked, **where, revision=1, starts=host.steps("start.services"))
     return shown["files"]
+
+
+def test_old_log_that_is_kept_in_the_logs_own_folder_is_not_in_use(host: FakeHost) -> None:
+    wal = host.root / "wal"
+    wal.mkdir()
+    (wal / "0-0.wal").write_text("old")
+    host.write_member()
+    host.hold()
+    ended = host.act("keep/aside.sh", member=host.member, kept=kept(host), wal=wal, kept_wal=wal / ".kept")
+    assert ended.returncode == 0, ended
+    listed = (host.folder / "kept").read_text()
+    host.write_member()
+    (wal / "0-0.wal").write_text("restored")
+    assert old_files(restored_files(host, wal=wal), listed) == ()
+    (wal / ".kept/0-0.wal").rename(wal / "0-0.wal")
+    assert old_files(restored_files(host, wal=wal), listed) == ("wal/0-0.wal",)
+
+
+def test_log_with_the_inode_of_the_old_database_is_on_another_disk() -> None:
+    assert old_files("2 12 0 64 wal/0-0.wal", "1 12 0 99 /kept/snap/db") == ()
 
 
 def test_new_files_are_no_old_ones_without_birth_times(host: FakeHost) -> None:
