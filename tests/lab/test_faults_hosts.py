@@ -358,7 +358,8 @@ def test_dockerd_killed(scene: Scene) -> None:
             record(name, f"they end with docker's unit: {told(ended)}", scene.ends_restored())
             return
         assert ended.code == 10, ended
-        assert f"{VICTIM}: an etcd still has {DATA}/member/snap/db open" in ended.error
+        # The stand-in for the API server has another name, so only Docker could say which process it is.
+        assert f"{VICTIM}: port 6443 still listens" in ended.error
         scene.lab.exec(VICTIM, ["sh", "-c", KILL_CONTAINERS])
         resumed = scene.resumes()
         assert resumed.code == 0, resumed

@@ -100,7 +100,7 @@ def test_backup_in_object_store_is_restored_by_another_laptop(scene: Scene, swif
 def restored_out_of(place: str, scene: Scene) -> None:
     """Put a backup there and restore from there; the first laptop dies in each."""
     lab, to_store = scene.lab, ("backup", "-i", scene.inventory, "--to", place, "--keep", "1", "--json")
-    scene.dies_at(f"bringing it to {place}", *to_store)
+    scene.dies_at(f"copying it to {place}", *to_store)
     made = scene.other.run(*to_store)
     assert made.code == 0, made
     kept = json.loads(made.out)

@@ -166,7 +166,7 @@ def test_tool_without_the_bump_on_one_master_is_named(turned: Systemd, laptop: L
         run(["docker", "cp", str(tools_of(old).status), f"{lab.container(odd)}:/usr/bin/{name}"])
         checked = laptop.run("check", "-i", turned.inventory, "--snapshot", backup, "--json")
         findings = {it["name"]: it["host"] for it in json.loads(checked.out)["findings"]}
-        assert findings[found] == odd, checked
+        assert findings.get(found) == odd, checked.out
 
 
 def test_api_servers_on_hosts_of_their_own_are_down_with_the_masters(

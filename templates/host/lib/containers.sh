@@ -8,23 +8,24 @@ in_containers() {
         done
     done
 }
-containers() { # NAME: ids of processes
+containers() { # NAME [SECONDS]: ids of processes
+    within=${2:-5}
     if is_up dockerd docker /run/docker.sock; then
-        timeout 5 docker ps -q --filter "name=^/?k8s_${1}_[^_]*_kube-system_" 2>/dev/null | while read -r id; do
-            timeout 5 docker top "$id" -o pid 2>/dev/null | { read -r _ && read -r pid && echo "$pid"; }
+        timeout "$within" docker ps -q --filter "name=^/?k8s_${1}_[^_]*_kube-system_" 2>/dev/null | while read -r id; do
+            timeout "$within" docker top "$id" -o pid 2>/dev/null | { read -r _ && read -r pid && echo "$pid"; }
         done
     fi
     if is_up containerd ctr /run/containerd/containerd.sock; then
-        timeout 5 ctr -n k8s.io containers list -q \
+        timeout "$within" ctr -n k8s.io containers list -q \
             "labels.\"io.kubernetes.container.name\"==$1,labels.\"io.kubernetes.pod.namespace\"==kube-system" 2>/dev/null |
             while read -r id; do
-                timeout 5 ctr -n k8s.io tasks list 2>/dev/null | while read -r task pid state; do
+                timeout "$within" ctr -n k8s.io tasks list 2>/dev/null | while read -r task pid state; do
                     [ "$task $state" != "$id RUNNING" ] || echo "$pid"
                 done
             done
     fi
     if is_up crio crictl /run/crio/crio.sock; then
-        cri="timeout 5 crictl -r unix:///run/crio/crio.sock"
+        cri="timeout $within crictl -r unix:///run/crio/crio.sock"
         $cri ps -q --state Running --name "^$1\$" --label io.kubernetes.pod.namespace=kube-system 2>/dev/null | while read -r id; do
             $cri inspect "$id" 2>/dev/null | while read -r name pid; do [ "$name" != '"pid":' ] || echo "${pid%,}"; done
         done

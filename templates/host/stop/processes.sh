@@ -7,3 +7,5 @@
 # ends it at once (k8s.io/apiserver, pkg/server/signal.go). None of the three has anything to lose.
 {% include "host/lib/end_processes.sh" %}
 end_processes control_plane "$port"
+# A program of another name is found only through its runtime, which may have been too slow. The open port gives it away.
+if [ -n "$port" ] && listens "$port" && [ -n "$(containers kube-apiserver 30)" ]; then end_processes control_plane "$port"; fi
