@@ -76,7 +76,7 @@ told database_bytes && stat -c %s "$member/snap/db" 2>/dev/null
 told
 [ -z "$wal" ] || { df -P -k "$wal" || df -P -k "${wal%/*}"; } 2>/dev/null | tail -n 1 | fact wal_disk
 told versions
-for program in systemctl stat flock; do "$program" --version 2>/dev/null | head -n 1; done
+for tool in systemctl stat flock; do "$tool" --version 2>/dev/null | head -n 1; done
 told
 # What a run pushes passes through sudo.
 [ -z "${SUDO_USER-}" ] || timeout 5 sudo -n -l -U "$SUDO_USER" 2>/dev/null | grep -oE '!?log_(input|stdin)' | fact sudo_logs

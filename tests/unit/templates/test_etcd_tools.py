@@ -15,6 +15,7 @@ import pytest
 
 from orchestrator.adapters.templates import read_templates
 from orchestrator.core.scripts import Scripts
+from tests.snapshots import Tools
 from tests.unit.templates.host import WITHOUT_APPLETS, FakeHost, volume_values
 
 ANSWERS = "echo etcdutl version: 9.9.9"
@@ -45,6 +46,12 @@ def test_a_tool_next_to_the_etcd_that_runs_is_found(host: FakeHost, tmp_path: Pa
     host.write_member()
     with locked_by(tmp_path / "opt", host.member / "snap/db"):
         assert f"host 9.9.9 {tmp_path}/opt/etcdutl" in tools(host)
+
+
+def test_etcd_that_is_down_tells_its_version(host: FakeHost, tmp_path: Path) -> None:
+    program = shutil.copy(Tools().etcd, tmp_path / "etcd")
+    values = volume_values(host.member.parent, host.member, "http://127.0.0.1:1", "http://127.0.0.1:1")
+    assert host.facts("observe/volume.sh", program=program, **values)["etcd_version"].strip() == "3.5.1"
 
 
 @contextmanager
