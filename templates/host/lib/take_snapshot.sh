@@ -20,6 +20,10 @@ ask_etcdctl() {
 if [ -n "$agent" ]; then
     "$agent" etcd backup --file "$safety.part" || exit 1
 else
+    # A member that has started without a quorum takes connections and never answers. 28 is curl's timeout.
+    fetch_s=20
+    fetch GET "$client_url/version" "$client_address" "$client_ca" "$client_cert" "$client_key" >/dev/null 2>&1
+    [ $? != 28 ] || { echo "the member at $client_url does not answer: it may have lost its quorum"; exit 1; }
     fetch_s=1500
     ask_gateway "$client_cert" "$client_key"
     [ -s "$safety.part" ] || ask_gateway "$peer_cert" "$peer_key" # see ask_client

@@ -115,3 +115,9 @@ def test_over_tls_with_curl_and_with_openssl_alone(host: FakeHost, tmp_path: Pat
         ended = host.act("safeguard/take.sh", **client_values(url, stranger, peer))
     assert ended.returncode == 0, ended.stdout + ended.stderr
     assert open_snapshot(host.folder / "safety.db").facts.hashed
+
+
+def test_member_that_never_answers_is_asked_for_no_snapshot(host: FakeHost) -> None:
+    host.program("curl", "exit 28")
+    ended = host.act("safeguard/take.sh", **client_values("http://127.0.0.1:1"))
+    assert (ended.returncode, "does not answer" in ended.stdout) == (1, True)
