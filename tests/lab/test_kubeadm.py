@@ -69,7 +69,7 @@ def test_restored_after_the_laptop_died_and_a_master_rebooted(
     planned = ["sh", "-c", f"find {STATE} -name plan.json | grep ."]
     assert not lab.succeeds(MASTERS[0].name, planned), "a plan leaves nothing on a host"
     with laptop.start(*restore(cluster, backup)) as process:
-        process.until("phase 6/12 keep")  # on all masters
+        process.until(" keep: ")  # on all masters
         process.kill()
     for master in MASTERS:
         assert cluster.manifests(master) == set()

@@ -162,7 +162,7 @@ def test_a_hook_that_fails_on_one_master_is_undone_by_an_abort(
         process.until("volumes.undo acting")
         process.kill()
     truth.fall_silent(hooked)
-    resumed = laptop.run("resume", "-i", mine)
+    resumed = laptop.run("resume", "--confirm", "lab", "-i", mine)
     assert resumed.code == 0, resumed
     for master in MASTERS:
         undone = hooked.exec(master.name, ["cat", f"{TOLD}/undone"]).splitlines()
@@ -258,12 +258,12 @@ def test_a_laptop_that_leaves_its_hook(
 
 def the_word_leads_on(lab: Lab, laptop: Laptop, mine: Path, tmp_path: Path) -> None:
     truth.fall_silent(lab)
-    doubt = laptop.run("resume", "-i", mine)
+    doubt = laptop.run("resume", "--confirm", "lab", "-i", mine)
     assert doubt.code == 10, doubt
     assert "its result is unknown" in doubt.error
     assert "resume with --volumes-done once" in doubt.error
     is_down(lab)
-    done: Ended = laptop.run("resume", "-i", mine, "--volumes-done")
+    done: Ended = laptop.run("resume", "--confirm", "lab", "-i", mine, "--volumes-done")
     assert done.code == 0, done
     assert (tmp_path / "ended").exists(), "what was left came to its end by itself"
     assert len(ran(tmp_path)) == 2, "once in each of the two runs"

@@ -49,6 +49,8 @@ FILES = ("etcd/members.py", "etcd/ids.py", "etcd/kubernetes.py", "etcd/versions.
 OPERATORS = {"parse_location", "parse_destination", "parse_period", "parse_selector"}
 """These parse what an operator types."""
 
+MASTER, HOST, PLAN, HONEST = recorded("master"), host(), builders.plan(), builders.masters(quorum=True)
+
 POISON = "zz;curl x|sh #"
 DEEP = "[" * 5000
 WORDS = (
@@ -84,9 +86,8 @@ class Parser:
 
 def one_in_three(text: str) -> dict[str, str]:
     """The facts of a real host, of which every third is that text."""
-    names = [*recorded("master"), *declared_facts()]
-    known = recorded("master")
-    return {name: text if (len(text) + at) % 3 == 0 else known.get(name, "") for at, name in enumerate(names)}
+    names = [*MASTER, *declared_facts()]
+    return {name: text if (len(text) + at) % 3 == 0 else MASTER.get(name, "") for at, name in enumerate(names)}
 
 
 MAKERS: dict[object, Callable[[str], object]] = {
@@ -101,11 +102,11 @@ MAKERS: dict[object, Callable[[str], object]] = {
     frozenset[str]: lambda _: frozenset(("10.0.0.1", "fe80::1")),
     float: lambda _: 0.0,
     int: len,
-    Host: lambda _: host(),
+    Host: lambda _: HOST,
     MasterView: lambda _: MasterView("master-1"),
     Iterable[StaticPod]: lambda _: builders.PODS,
-    MasterFacts: lambda _: builders.plan().facts[0],
-    Restored: lambda _: builders.plan().restored,
+    MasterFacts: lambda _: PLAN.facts[0],
+    Restored: lambda _: PLAN.restored,
     ClusterIds: lambda _: ClusterIds("1", {}),
     SnapshotFacts: lambda _: builders.snapshot_facts(),
 }
@@ -187,16 +188,16 @@ def test_long_words_take_no_long_time(name: str) -> None:
 
 def seen(distro: str, facts: dict[str, str]) -> dict[str, MasterView]:
     """What a master with these facts and two honest ones show, read by that distribution."""
-    reader, declared = DISTROS[distro], host()
-    view = reader.read_host(declared, facts, 0.0)
-    if reader.look_at_volume(declared, view):
+    reader = DISTROS[distro]
+    view = reader.read_host(HOST, facts, 0.0)
+    if reader.look_at_volume(HOST, view):
         view = reader.read_volume(view, facts)
-    return builders.masters(quorum=True) | {"master-1": view}
+    return HONEST | {"master-1": view}
 
 
 def checked(views: Mapping[str, MasterView]) -> list[Finding]:
     ways = (Method("aided"), Method("manual"))
-    cluster, snapshot = builders.inventory(), builders.snapshot_facts()
+    cluster, snapshot = PLAN.inventory, PLAN.snapshot
     return [finding for way in ways for finding in check_all(cluster, snapshot, views, frozenset(), way)]
 
 
@@ -207,21 +208,25 @@ def test_hostile_master_ends_no_check(distro: str, text: str) -> None:
     checked(seen(distro, one_in_three(text)))
 
 
-@pytest.mark.parametrize("name", recorded("master"))
+@pytest.mark.parametrize("name", MASTER)
 @few
 @given(data=st.data())
 def test_one_wrong_word_of_a_master_ends_no_check(name: str, data: st.DataObject) -> None:
     """All else is as a real host said it, so that the word gets far."""
-    text = recorded("master")[name]
+    text = MASTER[name]
     places = [found.span() for found in re.finditer(r"[^\s=,\"']+", text)] or [(0, len(text))]
     start, end = data.draw(st.sampled_from(places))
     word = data.draw(st.sampled_from((*WORDS, f"{text[start:end]}{POISON}")))
-    checked(seen("kublr", recorded("master") | {name: text[:start] + word + text[end:]}))
+    checked(seen("kublr", MASTER | {name: text[:start] + word + text[end:]}))
+
+
+def test_route_that_is_no_number_ends_no_check() -> None:
+    checked(seen("kublr", MASTER | {"routes": MASTER["routes"] + "eth0 x 00000000 1 0 0 0 00FFFFFF\n"}))
 
 
 def test_commands_for_the_operator_quote_what_a_host_says() -> None:
     """Every text of a view is hostile: pasted into a shell, a remedy must not run it."""
-    views = {name: poisoned(view) for name, view in builders.masters(quorum=True).items()}
+    views = {name: poisoned(view) for name, view in HONEST.items()}
     found = checked({name: builders.altered(view, data_entries=("restore.db",)) for name, view in views.items()})
     said = [finding.remedy for finding in found if "curl x" in finding.remedy]
     assert said

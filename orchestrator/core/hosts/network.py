@@ -11,6 +11,8 @@ from orchestrator.core.inventory.inventory import Host
 
 SSH_PORT = 22
 
+_ROUTE = re.compile(r"\S+\s+[0-9A-F]{8}(?:\s+\S+){5}\s+[0-9A-F]{8}(?!\S)")  # destination and mask
+
 
 def name_of(url: str) -> str:
     """The host name or address that a URL names."""
@@ -86,7 +88,7 @@ def parse_routed_addresses(routes: str, own: frozenset[str]) -> frozenset[str]:
 
     Its numbers are 32-bit words in hex, with their bytes reversed (little-endian).
     """
-    rows = [columns for line in routes.splitlines()[1:] if len(columns := line.split()) > 7]
+    rows = [line.split() for line in routes.splitlines() if _ROUTE.match(line)]
     devices = {row[0] for row in rows if row[1] == row[7] == "00000000"}
     networks = [
         (int.from_bytes(bytes.fromhex(row[1]), "little"), int.from_bytes(bytes.fromhex(row[7]), "little"))
