@@ -49,7 +49,7 @@ etcdutl() { ETCDCTL_API=3 /proc/self/fd/7 "$@" 2>>"$work/log"; }
 revision_of() { # DATABASE: as `"revision":7`; every entry is read for it
     etcdutl snapshot status "$1" --write-out json | grep -o '"revision":[0-9]*'
 }
-said() { { grep -E -m 1 '^(Error|panic): ' "$work/log" || tail -n 1 "$work/log"; } | head -c 200; }
+said() { { grep -E -m 1 '^(Error|panic|fatal error): ' "$work/log" || tail -n 1 "$work/log"; } | head -c 200; }
 etcdutl snapshot restore "$copy" --data-dir "$work/restored" >>"$work/log" || fail "$name.db cannot be restored: $(said)"
 saved=$(revision_of "$copy") && restored=$(revision_of "$work/restored/member/snap/db") ||
     fail "$name.db cannot be read: $(said)"

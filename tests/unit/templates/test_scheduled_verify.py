@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import shutil
 import signal
 import subprocess
@@ -80,7 +81,7 @@ def test_a_page_that_was_damaged_before_the_backup_is_found(host: FakeHost, snap
     pages[2 * 4096 :] = bytes(len(pages) - 2 * 4096)
     replace_backup(host, pages + sha256(pages).digest(), with_facts=False)
     assert run(host, path) == 1
-    assert "cannot be restored: panic: " in told(host, ".verify.last")
+    assert re.search("cannot be restored: (panic|fatal error): ", told(host, ".verify.last"))
     assert left(host) == [".verify.last", ".verify.lock"]
 
 
