@@ -152,6 +152,10 @@ class ControlPlane:
         self.kubectl("apply", "--server-side", "--force-conflicts", f"--filename={MANIFESTS}/shop.yml")
         self.kubectl("wait", "--for=condition=Established", "crd/widgets.example.com")
         self.kubectl("apply", f"--filename={MANIFESTS}/widget.yml")
+        self.wait_for_volume()
+
+    def wait_for_volume(self) -> None:
+        self.kubectl("wait", "--for=jsonpath={.status.phase}=Bound", "pvc/data", "--namespace=shop", "--timeout=90s")
 
     def snapshot(self, path: Path) -> Path:
         """Save a snapshot of etcd."""

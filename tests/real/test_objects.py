@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
@@ -14,6 +14,8 @@ from tests.real.loopback import MANIFESTS, ControlPlane
 from tests.real.scene import Scene
 
 LEAST_KINDS = 20
+BETA = ("resource.k8s.io/v1beta1", "resource.k8s.io/v1beta2", "storage.k8s.io/v1beta1", "networking.k8s.io/v1beta1")
+"""Young kinds are stored in these versions, which the API server shows only if it is told to."""
 
 
 def test_snapshot_has_every_object_as_the_api_shows_it(scene: Scene, laptop: Laptop) -> None:
@@ -25,18 +27,26 @@ def test_snapshot_has_every_object_as_the_api_shows_it(scene: Scene, laptop: Lap
 
 
 def test_every_kind_that_the_api_server_stores_is_read(tmp_path: Path) -> None:
-    with ControlPlane(tmp_path, build_kubernetes(Versions())) as plane:
+    with ControlPlane(tmp_path, build_kubernetes(Versions()), f"--runtime-config={','.join(BETA)}") as plane:
         plane.open_shop()
         plane.kubectl("apply", f"--filename={MANIFESTS}/cluster.yml")
         resources = plane.kubectl("api-resources", "--verbs=watch", "--no-headers").splitlines()
-        left = {line.split()[-1] for line in resources}
+        # A definition is stored as v1beta1, which no API server shows any more. `recover` has a test for it.
+        left = {line.split()[-1] for line in resources} - {"CustomResourceDefinition"}
         for number in range(5):  # controllers may still write some of them
-            shown = _all_objects(plane.kubectl)
+            shown = _all_objects(plane.kubectl, *_beta_resources(plane))
             plane.snapshot(tmp_path / f"{number}.db")
             if not (left := left - _compare(tmp_path / f"{number}.db", shown)):
                 break
     assert len(resources) >= 55
-    assert not left
+    assert not left, " ".join(left)
+
+
+def _beta_resources(plane: ControlPlane) -> Iterator[str]:
+    for api in BETA:
+        group, version = api.split("/")
+        listed = json.loads(plane.kubectl("get", "--raw", f"/apis/{api}"))["resources"]
+        yield from (f"{it['name']}.{version}.{group}" for it in listed if "watch" in it["verbs"])
 
 
 def _compare(path: Path, shown: dict[tuple[int, str], Any]) -> set[str]:
@@ -47,14 +57,14 @@ def _compare(path: Path, shown: dict[tuple[int, str], Any]) -> set[str]:
             kinds.add(api["kind"])
             if _without_null(found.value) != _without_null(api) or found.unknown:
                 wrong[f"{it.key.resource} {it.key.full_name}"] = (found.value, api, found.unknown)
-    assert not wrong
+    assert not wrong, json.dumps(wrong, sort_keys=True)
     return kinds
 
 
-def _all_objects(kubectl: Callable[..., str]) -> dict[tuple[int, str], Any]:
+def _all_objects(kubectl: Callable[..., str], *others: str) -> dict[tuple[int, str], Any]:
     """Every object that etcd holds, as the API shows it, by the revision that wrote it last and by its version."""
     names = kubectl("api-resources", "--verbs=watch", "--output=name").split()
-    get = ("get", ",".join(names), "--all-namespaces", "--output=json", "--show-managed-fields")
+    get = ("get", ",".join((*names, *others)), "--all-namespaces", "--output=json", "--show-managed-fields")
     return {(int(it["metadata"]["resourceVersion"]), it["apiVersion"]): it for it in json.loads(kubectl(*get))["items"]}
 
 

@@ -40,13 +40,8 @@ def plane(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ControlPlane]:
     """A cluster with the namespace `shop`, and a snapshot of it."""
     with ControlPlane(tmp_path_factory.mktemp("plane"), build_kubernetes(Versions())) as plane:
         plane.open_shop()
-        _wait_for_volume(plane)
         plane.snapshot(plane.folder / "snapshot.db")
         yield plane
-
-
-def _wait_for_volume(plane: ControlPlane) -> None:
-    plane.kubectl("wait", "--for=jsonpath={.status.phase}=Bound", "pvc/data", "--namespace=shop", "--timeout=90s")
 
 
 def recover(plane: ControlPlane, *words: str) -> Ended:
@@ -103,7 +98,7 @@ def test_a_deleted_namespace_comes_back(plane: ControlPlane) -> None:
 
     ended = recover(plane, "-n", "shop", "--confirm", NAME)
     assert ended.code == 0, ended
-    _wait_for_volume(plane)
+    plane.wait_for_volume()
     found = changes(before, plane.objects())
     assert {key: it for key, it in found.items() if not _are_made_again(key)} == {}
     assert "Pod/shop/alone" not in found
@@ -168,7 +163,7 @@ def test_a_master_asks_its_own_api_server(plane: ControlPlane, tmp_path: Path) -
         server.stop()
     assert ended.code == 0, ended
     assert "refused" not in ended.err
-    _wait_for_volume(plane)
+    plane.wait_for_volume()
     found = changes(before, plane.objects())
     of_definition = {"CustomResourceDefinition//widgets.example.com", "APIService//v1.example.com"}
     assert {key for key in found if not _are_made_again(key)} == of_definition, found

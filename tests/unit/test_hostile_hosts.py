@@ -221,7 +221,12 @@ def test_one_wrong_word_of_a_master_ends_no_check(name: str, data: st.DataObject
 
 
 def test_route_that_is_no_number_ends_no_check() -> None:
-    checked(seen("kublr", MASTER | {"routes": MASTER["routes"] + "eth0 x 00000000 1 0 0 0 00FFFFFF\n"}))
+    checked(
+        seen(
+            "kublr",
+            MASTER | {"routes": "Iface\neth0 00000000 0100000A 3 0 0 0 00000000\neth0 x 00000000 1 0 0 0 00FFFFFF\n"},
+        )
+    )
 
 
 def test_commands_for_the_operator_quote_what_a_host_says() -> None:

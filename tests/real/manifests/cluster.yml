@@ -52,6 +52,17 @@ kind: ValidatingAdmissionPolicyBinding
 metadata: {name: nothing}
 spec: {policyName: nothing, validationActions: [Audit]}
 ---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata: {name: looker}
+rules: [{nonResourceURLs: [/healthz], verbs: [get]}]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata: {name: looker}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: looker}
+subjects: [{kind: User, name: nobody}]
+---
 apiVersion: networking.k8s.io/v1
 kind: IngressClass
 metadata: {name: door}
