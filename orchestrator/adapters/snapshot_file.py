@@ -45,15 +45,16 @@ def open_snapshot(
         hashing.join()
 
 
-def open_keys(path: Path) -> Keyspace:
+def open_keys(path: Path, progress: Callable[[int], None]) -> Keyspace:
     """Find every key of a snapshot. The file is not verified: that takes ten times longer.
 
-    Raises UsageError if there is no file, RefusedError if its keys cannot be read.
+    ``progress`` receives the number of bytes read. Raises UsageError if there is no file, RefusedError if its keys
+    cannot be read.
     """
     buffer = _mapped(path)
     try:
         refuse_strange_size(buffer)
-        return survey(Database(buffer[: body_bytes(len(buffer))]))
+        return survey(Database(buffer[: body_bytes(len(buffer))]), report=progress)
     except (CorruptError, SnapshotError) as error:
         raise RefusedError(
             f"snapshot {path}: {error}", program("orchestrator", "snapshot", "verify", str(path))

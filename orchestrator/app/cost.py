@@ -9,6 +9,7 @@ from pathlib import Path
 from orchestrator.adapters.snapshot_file import open_snapshot
 from orchestrator.app.cluster import Cluster
 from orchestrator.app.live_keys import read_live_keys
+from orchestrator.app.located import reading
 from orchestrator.core.cost.comparison import (
     Comparison,
     count_objects,
@@ -49,16 +50,9 @@ class ReadSnapshot:
 def read_snapshot(cluster: Cluster, path: Path, overrides: frozenset[str]) -> ReadSnapshot:
     """Read the snapshot file, with progress on the screen. Raises UsageError or SnapshotError."""
     cluster.reporter.note(f"reading {path}")
-    size = path.stat().st_size if path.exists() else 0
     reader, index = ContentsReader(), KeyIndex()
-    found = open_snapshot(
-        path,
-        reader,
-        index,
-        allow_unhashed="unhashed" in overrides,
-        progress=lambda done: cluster.reporter.moved("laptop", done, size),
-    )
-    cluster.reporter.moved("laptop", size, size)
+    with reading(path, cluster.reporter) as progress:
+        found = open_snapshot(path, reader, index, allow_unhashed="unhashed" in overrides, progress=progress)
     contents = reader.result()
     return ReadSnapshot(found.facts.model_copy(update=contents.origin), contents, index, found.keys)
 

@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
 from orchestrator.adapters.stores.first_bytes import is_plain
 from orchestrator.core.snapshots.locations import Local, Location, OnHost
+from orchestrator.ports import Reporter
 
 LAPTOP = "laptop"
 
@@ -30,3 +33,11 @@ def in_place(location: Location) -> Located | None:
         return None
     path = Path(location.path)
     return Located(path, str(path.absolute()))
+
+
+@contextmanager
+def reading(path: Path, reporter: Reporter, passes: int = 1) -> Iterator[Callable[[int], None]]:
+    """Show progress through a file on this laptop. Yields the function that takes the bytes read in all passes."""
+    total = passes * path.stat().st_size if path.exists() else 0
+    yield lambda done: reporter.moved(LAPTOP, done, total)
+    reporter.moved(LAPTOP, total, total)

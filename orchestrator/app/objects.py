@@ -9,6 +9,7 @@ from typing import Any
 
 from orchestrator.adapters.kubernetes_schema import read_schema
 from orchestrator.adapters.snapshot_file import open_keys
+from orchestrator.app.located import reading
 from orchestrator.core.cost.comparison import Comparison
 from orchestrator.core.model.cost import ResourceCost
 from orchestrator.core.report.objects import ChangedObject
@@ -28,6 +29,7 @@ from orchestrator.etcd.live import value_of
 from orchestrator.etcd.objects import ObjectError
 from orchestrator.etcd.registry import ObjectKey, read_key
 from orchestrator.etcd.store import Store, Stored, checksum
+from orchestrator.ports import Reporter
 
 Json = Any
 
@@ -52,9 +54,10 @@ class Found:
     fault: str = ""
 
 
-def open_store(path: Path) -> Store:
-    """Read the keys of a snapshot. Raises UsageError, or RefusedError if it cannot be read."""
-    return Store(open_keys(path))
+def open_store(path: Path, reporter: Reporter) -> Store:
+    """Read the keys of a snapshot, with progress. Raises UsageError, or RefusedError if it cannot be read."""
+    with reading(path, reporter) as progress:
+        return Store(open_keys(path, progress))
 
 
 def wanted_of(store: Store, text: str, namespace: str) -> Wanted:
@@ -104,9 +107,9 @@ def applicable(found: Iterable[Found]) -> Iterator[Found]:
             yield Found(it.key, for_apply(it.value), it.unknown)
 
 
-def compare(old: Path, new: Path) -> tuple[ResourceCost, ...]:
-    """What was created, changed and deleted from one snapshot to the other. Raises like ``open_store``."""
-    index, before, after = _Contents(), open_store(old), open_store(new)
+def compare(before: Store, after: Store) -> tuple[ResourceCost, ...]:
+    """What was created, changed and deleted from one snapshot to the other."""
+    index = _Contents()
     before.read(index)
     comparison = Comparison(index.keys, after.prefix.decode("utf-8", "replace"), 0, every_name=True)
     after.read(_Against(comparison))
@@ -114,7 +117,7 @@ def compare(old: Path, new: Path) -> tuple[ResourceCost, ...]:
 
 
 def compare_values(
-    old: Path, new: Path, rows: Iterable[ResourceCost], *, show_secrets: bool
+    old: Store, new: Store, rows: Iterable[ResourceCost], *, show_secrets: bool
 ) -> Iterator[ChangedObject]:
     """The fields that differ in each changed object of ``rows``, the result of ``compare``."""
     keys = [
@@ -122,7 +125,7 @@ def compare_values(
         for row in rows
         for name in row.changed.names
     ]
-    before, after = (_read_all(open_store(path), frozenset(keys)) for path in (old, new))
+    before, after = (_read_all(store, frozenset(keys)) for store in (old, new))
     for key in keys:
         one, other = before[key], after[key]
         names = key._asdict()

@@ -63,7 +63,7 @@ async def plan_recovery(api: ApiServer, snapshot: Path, wanted: Wanted, reporter
 
     Raises UsageError if the snapshot has no such object, RefusedError if a namespace is being deleted.
     """
-    planning = _Planning(api, objects.open_store(snapshot), wanted, reporter)
+    planning = _Planning(api, objects.open_store(snapshot, reporter), wanted, reporter)
     chosen, others = planning.choose()
     reporter.note(f"asking the API server about {count(len(chosen), 'object')}")
     first = await planning.first(chosen)

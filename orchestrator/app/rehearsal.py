@@ -14,7 +14,7 @@ from urllib.parse import quote
 from orchestrator.adapters.snapshot_file import open_snapshot
 from orchestrator.adapters.throwaway_api import ApiProgram, ThrowawayApi
 from orchestrator.adapters.throwaway_etcd import Programs, ThrowawayEtcd, find_programs
-from orchestrator.app.located import LAPTOP, Located
+from orchestrator.app.located import Located, reading
 from orchestrator.app.snapshot_locations import private_spool
 from orchestrator.core.snapshots.api_rehearsal import (
     API_SERVER,
@@ -49,15 +49,9 @@ def rehearse(source: Located, etcd: Path | None, reporter: Reporter, api: ApiPro
     """
     programs = find_programs(etcd)
     reporter.note(f"reading {source.address}")
-    total = source.path.stat().st_size if source.path.exists() else 0
     contents = ContentsReader()
-    facts = open_snapshot(
-        source.path,
-        *((contents,) if api else ()),
-        allow_unhashed=True,
-        progress=lambda done: reporter.moved(LAPTOP, done, total),
-    ).facts
-    reporter.moved(LAPTOP, total, total)
+    with reading(source.path, reporter) as progress:
+        facts = open_snapshot(source.path, *((contents,) if api else ()), allow_unhashed=True, progress=progress).facts
     found = contents.result()
     if api and not api.encryption:
         refuse_encrypted(found)

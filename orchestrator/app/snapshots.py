@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-from pathlib import Path
-
 from orchestrator.adapters.snapshot_file import open_snapshot, verify_snapshot
-from orchestrator.app.located import LAPTOP, Located
+from orchestrator.app.located import Located, reading
 from orchestrator.core.snapshots.inspection import Inspection, ids_of
 from orchestrator.errors import UsageError, program
 from orchestrator.etcd.contents import ContentsReader
@@ -17,11 +15,9 @@ from orchestrator.ports import Reporter
 
 def verify_file(source: Located, reporter: Reporter) -> Verification:
     """Read the file twice, with progress, and verify it. Raises UsageError if it does not exist."""
-    total = 2 * _size(source.path)
     reporter.note(f"verifying {source.address}")
-    found = verify_snapshot(source.path, lambda done: reporter.moved(LAPTOP, done, total))
-    reporter.moved(LAPTOP, total, total)
-    return found
+    with reading(source.path, reporter, passes=2) as progress:
+        return verify_snapshot(source.path, progress)
 
 
 def inspect_file(
@@ -34,13 +30,10 @@ def inspect_file(
             ids = ids_of(parse_initial_cluster(initial_cluster), token)
         except ValueError as error:
             raise UsageError(str(error), program("orchestrator", "snapshot", "inspect", "--help")) from error
-    total = _size(source.path)
     reporter.note(f"reading {source.address}")
     reader = ContentsReader()
-    found = open_snapshot(
-        source.path, reader, allow_unhashed=True, progress=lambda done: reporter.moved(LAPTOP, done, total)
-    )
-    reporter.moved(LAPTOP, total, total)
+    with reading(source.path, reporter) as progress:
+        found = open_snapshot(source.path, reader, allow_unhashed=True, progress=progress)
     return Inspection(
         path=source.address,
         snapshot=found.facts,
@@ -49,7 +42,3 @@ def inspect_file(
         ids=ids,
         bump=None if bump is None else bumped(found.keys, bump),
     )
-
-
-def _size(path: Path) -> int:
-    return path.stat().st_size if path.exists() else 0

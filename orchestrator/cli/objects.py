@@ -40,8 +40,8 @@ def ls(
     from orchestrator.core.report import objects as words
 
     def work() -> None:
-        with read_alone(file, inventory, quiet=quiet) as (source, _):
-            store = objects.open_store(source.path)
+        with read_alone(file, inventory, quiet=quiet) as (source, reporter):
+            store = objects.open_store(source.path, reporter)
             wanted = objects.wanted_of(store, resource, namespace)
             found = objects.find(store, wanted) if resource else []
         if not resource:
@@ -88,7 +88,7 @@ def get(
             following = program("orchestrator", "snapshot", "ls", file)
             raise UsageError("name an object, a kind, or a namespace with -n", following)
         with read_alone(file, inventory, quiet=quiet) as (source, reporter):
-            store = objects.open_store(source.path)
+            store = objects.open_store(source.path, reporter)
             stored = objects.find(store, objects.wanted_of(store, what, namespace))
             if out == "raw":
                 if not show_secrets and any(it.key.resource == "secrets" for it in stored):
@@ -155,10 +155,11 @@ def diff(
     from orchestrator.core.report.objects import change_lines, changes_json
 
     def work() -> None:
-        with read_alone(old, None, quiet=quiet) as (before, _), read_alone(new, None, quiet=quiet) as (after, _):
-            rows = objects.compare(before.path, after.path)
+        with read_alone(old, None, quiet=quiet) as (one, _), read_alone(new, None, quiet=quiet) as (other, reporter):
+            before, after = objects.open_store(one.path, reporter), objects.open_store(other.path, reporter)
+            rows = objects.compare(before, after)
             inside = rows if values else ()
-            changed = tuple(objects.compare_values(before.path, after.path, inside, show_secrets=show_secrets))
+            changed = tuple(objects.compare_values(before, after, inside, show_secrets=show_secrets))
         if as_json:
             print_json(changes_json(rows, changed))
         else:

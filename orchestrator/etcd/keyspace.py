@@ -31,6 +31,7 @@ _USER_KEY, _KEY_TAG = 1, 1 << 3 | wire.LENGTH_DELIMITED
 _SHORT_BYTES = 2 + 127  # a user key whose length takes one byte, with its tag: nearly all are so short
 _HEAD_BYTES = _TOMBSTONE_BYTES + _SHORT_BYTES
 _TOMBSTONE, _KEPT = 1, 2
+_REPORT_EVERY_PAGES = 256
 _IS_KEPT = bytes(mark == _KEPT for mark in range(256))
 _NOT_KEPT = bytes(mark != _KEPT for mark in range(256))
 _NO_LIMIT = b"\xff" * (_TOMBSTONE_BYTES + 1)  # greater than every revision
@@ -86,7 +87,7 @@ def read_revision(key: memoryview) -> bytes:
     return bytes(key)
 
 
-def survey(database: Database, up_to: int | None = None) -> Keyspace:
+def survey(database: Database, up_to: int | None = None, report: ReportBytes | None = None) -> Keyspace:
     """Find every entry and the newest revision of each user key; with ``up_to``, as of that revision.
 
     Raises ``CorruptError``, also if an entry's key is not a revision or not greater than the previous one. The inner
@@ -95,7 +96,7 @@ def survey(database: Database, up_to: int | None = None) -> Keyspace:
     newest: dict[int, int] = {}  # fingerprint of the user key -> ordinal of its newest revision
     starts, leaves, ends, tombstones = array("Q"), array("Q"), array("Q"), array("Q")
     previous, limit, ordinal = b"", _NO_LIMIT if up_to is None else (up_to + 1).to_bytes(8, "big"), 0
-    for page in database.leaves(BUCKET):
+    for page in _reported(database.leaves(BUCKET), report) if report else database.leaves(BUCKET):
         _, offset, view, _, elements = page
         element, end, page_end = PAGE_HEADER.size, PAGE_HEADER.size + elements * LEAF_BYTES, len(view)
         for flags, position, size, value_bytes in leaf_headers(page):
@@ -122,6 +123,15 @@ def survey(database: Database, up_to: int | None = None) -> Keyspace:
         leaves.append(ordinal)
     marks, live_keys = _marks(ordinal, newest.values(), tombstones), len(newest) - (hash(b"") in newest)
     return Keyspace(database.buffer, main_revision(previous), live_keys, starts, leaves, ends, marks)
+
+
+def _reported(pages: Iterator[Page], report: ReportBytes) -> Iterator[Page]:
+    done_bytes = 0
+    for number, page in enumerate(pages):
+        if number % _REPORT_EVERY_PAGES == 0:
+            report(done_bytes)
+        done_bytes += len(page.view)
+        yield page
 
 
 def _marks(entries: int, kept: Iterable[int], tombstones: Iterable[int]) -> bytearray:

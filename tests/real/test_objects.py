@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
+from orchestrator.adapters.screen.reporters import QuietReporter
 from orchestrator.app.objects import Wanted, find, open_store, read
 from tests.lab.laptop import Laptop
 from tests.real.build import Versions, build_kubernetes
@@ -51,7 +52,7 @@ def _beta_resources(plane: ControlPlane) -> Iterator[str]:
 
 def _compare(path: Path, shown: dict[tuple[int, str], Any]) -> set[str]:
     """Compare each object that nobody has written between the answer and the snapshot. Return their kinds."""
-    stored, kinds, wrong = list(find(open_store(path), Wanted())), set(), {}
+    stored, kinds, wrong = list(find(open_store(path, QuietReporter()), Wanted())), set(), {}
     for found, it in zip(read(stored, secrets=True), stored, strict=True):
         if api := not found.fault and shown.get((it.revision, found.value.get("apiVersion", ""))):
             kinds.add(api["kind"])
