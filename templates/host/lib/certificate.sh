@@ -1,6 +1,7 @@
 # certificate PATH: path, state, end and names of the certificate on standard input, on one line, separated by tabs.
 certificate() (
     text=$(cat) state=
+    export SSL_CERT_FILE=/dev/null # OpenSSL 3.0 takes six times as long if it loads the system's authorities
     shown=$(echo "$text" | openssl x509 -noout -enddate -checkend 2592000 -text 2>/dev/null) || state=soon
     case $shown in
     *notAfter=*)
