@@ -18,7 +18,7 @@ agent_facts() { # UNIT...: the last one is the runtime. It is asked only while i
     for runtime; do :; done
     {
         grep -hs '"live-restore" *: *true' /etc/docker/daemon.json
-        systemctl show --property=ExecStart -- "$runtime" 2>/dev/null | grep -o -e --live-restore
+        systemctl show --property=ExecStart -- "$runtime" 2>/dev/null | grep -oE -e '--live-restore( |$|=[1tT])'
         [ -n "$hung" ] || ! systemctl is-active --quiet -- "$runtime" 2>/dev/null ||
             timeout 10 docker info 2>/dev/null | grep 'Live Restore Enabled: true'
     } | fact live_restore

@@ -5,6 +5,8 @@ from __future__ import annotations
 import os
 import shutil
 
+import pytest
+
 from orchestrator.core.hosts.view import MasterView
 from orchestrator.core.inventory.declared import Paths
 from orchestrator.core.inventory.inventory import Host, Role
@@ -169,6 +171,13 @@ def test_live_restore_is_asked_of_runtime_unit(host: FakeHost) -> None:
         "systemctl show --property=ExecStart -- docker.service",
         "systemctl is-active --quiet -- docker.service",
     ]
+
+
+@pytest.mark.parametrize(("value", "is_on"), [("", True), (" --debug", True), ("=true", True), ("=false", False)])
+def test_live_restore_may_be_switched_off_by_its_flag(host: FakeHost, value: str, is_on: bool) -> None:
+    furnish(host)
+    host.program("systemctl", f'case "$*" in *ExecStart*) echo dockerd --live-restore{value} ;; *) exit 3 ;; esac')
+    assert observed(host).machine.live_restore is is_on
 
 
 def test_live_restore_is_not_asked_of_docker_that_is_down(host: FakeHost) -> None:
