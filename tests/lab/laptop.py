@@ -95,6 +95,7 @@ class Laptop:
     home: Path
     sudo_password: Path | None
     variables: dict[str, str] = field(default_factory=dict)
+    program: tuple[str, ...] = (str(PROGRAM),)
     _commands: int = 0
 
     def run(self, *arguments: str | Path) -> Ended:
@@ -111,7 +112,7 @@ class Laptop:
         words = [str(argument) for argument in arguments]
         with (folder / "out").open("wb") as out, (folder / "err").open("wb") as err:
             popen = subprocess.Popen(
-                [str(PROGRAM), *words],
+                [*self.program, *words],
                 stdin=subprocess.DEVNULL,
                 stdout=out,
                 stderr=err,
