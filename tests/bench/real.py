@@ -39,6 +39,7 @@ from tests.bench.turns import play_by_turns
 from tests.lab.commands import LabError, run
 from tests.lab.laptop import Laptop
 from tests.real.cluster import Real
+from tests.real.contents import BALLAST
 from tests.real.hosts import Hosts
 from tests.real.images import LAB_FILES
 from tests.real.onlookers import probe
@@ -59,14 +60,20 @@ LAYOUTS = {"kubeadm": "by-hand ansible host-by-host", "hybrid": "by-hand ansible
 
 def seed(real: Real, size_mb: int) -> None:
     """Create ConfigMaps of that size together, or what an earlier try left out. A ConfigMap holds at most 1 MiB."""
-    there = real.objects("configmaps")
+    there = _ballast(real)
     real.wait(lambda: _apply(real, {"kind": "Namespace", "metadata": {"name": NAMESPACE}}), "namespace")
     for number in range(size_mb * 1_000_000 // OBJECT_BYTES):
         name = f"large-{number}"
         data = {"text": secrets.token_hex(OBJECT_BYTES // 2)}
-        document = {"kind": "ConfigMap", "metadata": {"name": name, "namespace": NAMESPACE}, "data": data}
-        if f"{NAMESPACE}/{name}" not in there:
-            real.wait(partial(_apply, real, document), name)
+        metadata = {"name": name, "namespace": NAMESPACE, "labels": {BALLAST: ""}}
+        if name not in there:
+            real.wait(partial(_apply, real, {"kind": "ConfigMap", "metadata": metadata, "data": data}), name)
+
+
+def _ballast(real: Real) -> set[str]:
+    """The names of the seeded ConfigMaps. For a table the API server does not send their data."""
+    table = real.kubectl("get", "configmaps", "--namespace", NAMESPACE, f"--selector={BALLAST}", "--no-headers")
+    return {line.split()[0] for line in table.splitlines()}
 
 
 def _apply(real: Real, document: Mapping[str, object]) -> bool:
@@ -83,11 +90,14 @@ def play(bench: Bench, name: str) -> Round:
     scene, real = bench.scene, bench.scene.real
     if scene.texts() != scene.later:
         scene.move_on()
+    ballast = _ballast(real)
     with probe(real, f"bench-{name.split(',')[0].replace(' ', '-')}") as probed:
         claimed = CONTENDERS[name](bench)
         real.wait_healthy()
     if wrong := [f"{host.name}: {it}" for host in real.hosts.servers for it in scene.differs(host.name)]:
         raise LabError(f"{name} did not bring the backup back:\n" + "\n".join(wrong[:10]))
+    if lost := ballast - _ballast(real):
+        raise LabError(f"{name} has lost {len(lost)} large ConfigMaps")
     assert probed.summary
     return Round(name, claimed.outage_s, probed.summary, claimed.proof_s)
 

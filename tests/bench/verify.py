@@ -70,9 +70,7 @@ def main() -> int:
         file = make_fleet(Path(folder), (f"cluster-{number}" for number in range(CLUSTERS)), snapshot)
         fleet(file)  # compiles the program, as its installation does
         rounds = [(one_by_one(file), fleet(file)) for _ in range(ROUNDS)]  # by turns: the machine may be busy
-    alone, together = (
-        Spent(*map(statistics.median, zip(*column, strict=True))) for column in zip(*rounds, strict=True)
-    )
+    alone, together = map(middle, zip(*rounds, strict=True))
     print(f"{CLUSTERS} backups of {snapshot.stat().st_size / 1e6:.0f} MB; medians of {ROUNDS} rounds")
     print(f"one after the other: {alone.clock_s:.1f} s, {alone.processor_s:.1f} s of a processor")
     print(f"fleet verify: {together.clock_s:.1f} s, {together.processor_s:.1f} s of {processors} processors")

@@ -11,6 +11,8 @@ from tests.real.cluster import Real
 
 Contents = Mapping[str, str]
 """`UID` and a hash of its content by `Kind/namespace/name`."""
+BALLAST = "ballast"
+"""The label of objects that only make a snapshot large. kubectl takes minutes to print 400 MB of them."""
 _NOT_STORED = {"componentstatuses"}
 _NEVER_STILL = {"events", "events.events.k8s.io"}
 _MIRROR = "kubernetes.io/config.mirror"
@@ -22,10 +24,11 @@ _ONLY_IDENTITY = {"Node", "Lease", "Endpoints", "EndpointSlice"}
 
 
 def contents(real: Real, host: str = "") -> Contents:
-    """Every object of every resource, as one API server shows it, but for what is made anew."""
+    """Every object of every resource, as one API server shows it, but for what is made anew, and ballast."""
     kinds = set(real.kubectl("api-resources", "--verbs=list", "--output=name", host=host).split())
     chosen = ",".join(sorted(kinds - _NOT_STORED - _NEVER_STILL))
-    listed = json.loads(real.kubectl("get", chosen, "--all-namespaces", "--output=json", host=host))["items"]
+    text = real.kubectl("get", chosen, "--all-namespaces", f"--selector=!{BALLAST}", "--output=json", host=host)
+    listed = json.loads(text)["items"]
     return {_key(it): identity(it) for it in listed if not _is_made_anew(it["metadata"])}
 
 
