@@ -4,7 +4,7 @@
 ask_client() {
     found=$(fetch "$1" "$client_url$2" "$client_address" "$client_ca" "$client_cert" "$client_key" "${3-}" 2>/dev/null)
     code=$?
-    [ -n "$found" ] || [ "$code" = 28 ] || # curl's: it did not answer in time, and will not for another certificate
+    [ -n "$found" ] || [ "$code" = 28 ] || # it did not answer in time, and will not for another certificate
         found=$(fetch "$1" "$client_url$2" "$client_address" "$client_ca" "$peer_cert" "$peer_key" "${3-}" 2>/dev/null)
     printf '%s\n' "$found"
 }

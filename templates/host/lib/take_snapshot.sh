@@ -20,7 +20,7 @@ ask_etcdctl() {
 if [ -n "$agent" ]; then
     "$agent" etcd backup --file "$safety.part" || exit 1
 else
-    # A member that has started without a quorum takes connections and never answers. 28 is curl's timeout.
+    # A member that has started without a quorum takes connections and never answers.
     fetch_s=20
     fetch GET "$client_url/version" "$client_address" "$client_ca" "$client_cert" "$client_key" >/dev/null 2>&1
     [ $? != 28 ] || { echo "the member at $client_url does not answer: it may have lost its quorum"; exit 1; }

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shutil
 import ssl
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -29,3 +30,9 @@ def https_server(handler: type[BaseHTTPRequestHandler], certificate: Path, clien
         httpd.shutdown()
         httpd.server_close()
         thread.join()
+
+
+OLD_CURL = f"""case " $* " in *" --connect-to "* | *" --no-alpn "*) echo "curl: option is unknown" >&2; exit 2 ;; esac
+exec {shutil.which("curl")} "$@"
+"""
+"""A stand-in for curl 7.29 of Red Hat 7: it refuses younger options."""
