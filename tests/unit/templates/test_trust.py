@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import hashlib
+import json
 from datetime import timedelta
 from pathlib import Path
 
 import pytest
+import yaml
 
 from orchestrator.core.hosts.trust import Trust
 from orchestrator.distros.member_answers import parse_trust
@@ -81,12 +83,18 @@ def test_shared_files_are_shown_by_their_sums(host: FakeHost) -> None:
     assert "public" not in text.replace("sa key.pub", "")
 
 
-@pytest.mark.parametrize("ending", ["\n", "\r\n"])
-def test_of_the_encryption_only_names_are_shown(host: FakeHost, ending: str) -> None:
+@pytest.mark.parametrize(
+    "written",
+    [
+        *(ENCRYPTION.replace("\n", ending) for ending in ("\n", "\r\n", " # was, name: old\n")),
+        *(json.dumps(yaml.safe_load(ENCRYPTION), indent=indent) for indent in (None, "\t")),
+    ],
+    ids=["plain", "from Windows", "comments", "JSON", "indented JSON"],
+)
+def test_of_the_encryption_only_names_are_shown(host: FakeHost, written: str) -> None:
     config = host.root / "encryption.yaml"
-    config.write_text(ENCRYPTION.replace("\n", ending), newline="")
+    config.write_text(written, newline="")
     trust, text = looked(host, config, config, config)
     assert SECRET not in text
     assert "secret" not in text
-    if ending == "\n":
-        assert trust.encryption_keys == ("aescbc key2", "aescbc key1", "identity")
+    assert trust.encryption_keys == ("aescbc key2", "aescbc key1", "aescbc flow", "identity")
