@@ -3,7 +3,7 @@
 containers_of_pods() { # a line START PID POD ID for the first process of each container, without sandboxes
     last='' seen=''
     # A group's name has the pod's UID, then the container's id; conmon, which watches a container of CRI-O, has neither.
-    grep -s kubepods /proc/[0-9]*/cgroup | sed -nE "s#^/proc/([0-9]+)/cgroup:.*[/-]pod([0-9a-f_-]{32,36})(\.slice)?/((cri-containerd|crio|docker)-)?([0-9a-f]{64})(\.scope)?(/.*)?\$#\1 \2 \6#p" |
+    grep -s kubepods /proc/[0-9]*/cgroup | sed -nE "s#^/proc/([0-9]+)/cgroup:.*[/-]pod([0-9a-f_-]{32,36})(\.slice)?[/:]((cri-containerd|crio|docker)[-:])?([0-9a-f]{64})(\.scope)?(/.*)?\$#\1 \2 \6#p" |
         tr _ - | sort -u | while read -r pid pod id; do
         { read -r stat <"/proc/$pid/stat"; } 2>/dev/null || continue # it has ended
         set -- ${stat##*) }

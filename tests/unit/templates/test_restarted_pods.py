@@ -21,6 +21,8 @@ UID = "0a1b2c3d-0000-4000-8000-{:012d}"
 STATIC_UID = "0123456789abcdef0123456789abcdef"
 SYSTEMD = "/kubepods.slice/kubepods-burstable.slice/kubepods-burstable-pod{}.slice/{}{:064x}.scope"
 CGROUPFS = "/lab/kubepods/besteffort/pod{}/{}{:064x}"
+MIXED = "/system.slice/containerd.service/kubepods-burstable-pod{}.slice:{}{:064x}"
+"""kubelet has the driver systemd, and containerd has not."""
 
 pytestmark = WITHOUT_APPLETS
 
@@ -82,7 +84,8 @@ def test_containers_are_found_in_the_groups_of_both_drivers_and_all_runtimes(pod
     pods.start(STATIC_UID, 2)
     for number, prefix in enumerate(("cri-containerd-", "crio-", "docker-"), start=3):
         pods.start(UID.format(number).replace("-", "_"), number, SYSTEMD, prefix)
-    found = [UID.format(1), STATIC_UID, *(UID.format(number) for number in (3, 4, 5))]
+    pods.start(UID.format(6).replace("-", "_"), 6, MIXED, "cri-containerd:")
+    found = [UID.format(1), STATIC_UID, *(UID.format(number) for number in (3, 4, 5, 6))]
     assert sorted(names(pods)) == sorted(f"pod {uid}" for uid in found)
 
 
