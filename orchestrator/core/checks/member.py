@@ -36,11 +36,20 @@ def check_join(views: Mapping[str, MasterView], host: str, *, aided: bool) -> tu
     if own.live and own.has_quorum and own.live.cluster_id == others[0].cluster_id:
         what = f"its member is healthy: it answers at revision {own.revision} and has a quorum"
         return (block("member-healthy", host, what, "name the failed member", can_override=True),)
-    if aided and _lists_others(views[host], others[0]):
+    return tuple(_refusals(host, views[host], others[0], aided=aided))
+
+
+def _refusals(host: str, view: MasterView, other: LiveMember, *, aided: bool) -> Iterator[Finding]:
+    """Blocks if the others would not take the member in."""
+    if other.wants_user and not aided:
+        what = "etcd's authentication is enabled: only its user root may remove and add members"
+        yield block(
+            "etcd-auth", "", what, "switch it off until the member has joined: etcdctl --user root auth disable"
+        )
+    if aided and _lists_others(view, other):
         what = "the cluster does not have the members that the manifests list: the agent's member may fail to join it"
         remedy = "take a backup, and restore it on all masters: the new ones need only empty disks"
-        return (block("agent-joins", host, what, remedy),)
-    return ()
+        yield block("agent-joins", host, what, remedy)
 
 
 def _lists_others(view: MasterView, live: LiveMember) -> bool:

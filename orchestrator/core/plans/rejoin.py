@@ -21,7 +21,7 @@ from orchestrator.core.model.plan import Order, Phase, Probe, Step
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.plans.master import Master
 from orchestrator.core.plans.services import Services
-from orchestrator.core.plans.steps import all_of, call_step, is_set_aside, make_phase, one, script_step
+from orchestrator.core.plans.steps import all_of, call_step, is_set_aside, look, make_phase, one, script_step
 from orchestrator.etcd.versions import minor
 
 
@@ -102,9 +102,11 @@ class Rejoin:
     def _stage(self) -> Phase:
         """Copies etcd's program out of the pod's image if it is not installed on the host."""
         etcd = self.failed.etcd
+        runnable = look("stage/is_runnable.sh", self._program_values(), "etcd can run outside its service")
+        barrier = one(self.failed, runnable)
         if etcd.program:
             note = f"etcd's program is {etcd.program}"
-            return make_phase(PhaseName.STAGE, (), title="find etcd's program", note=note)
+            return make_phase(PhaseName.STAGE, (), title="find etcd's program", note=note, barrier=barrier)
         step = script_step(
             StepName.STAGE_ETCD,
             self.failed,
@@ -114,7 +116,6 @@ class Rejoin:
             rerunnable=True,
             undo="remove the copy",
         )
-        barrier = one(self.failed, Exec(argv=("test", "-x", self.failed.program)))
         return make_phase(PhaseName.STAGE, (step,), title="find etcd's program", barrier=barrier)
 
     def _stop(self) -> Phase:
@@ -179,6 +180,15 @@ class Rejoin:
             destructive=True,
         )
 
+    def _program_values(self) -> dict[str, str]:
+        failed = self.failed
+        return {
+            "program": failed.program,
+            "owner": owner_of(failed.view, (other.view for other in self.others)),
+            "runs_as": failed.etcd.owner,
+            "peer_key": failed.etcd.peer_tls.key,
+        }
+
     def _join_values(self) -> dict[str, str | tuple[str, ...]]:
         failed = self.failed
         etcd = failed.etcd
@@ -186,11 +196,10 @@ class Rejoin:
         others = (f"{other.etcd.peer_url}={peer_address(other.host, other.view)}" for other in self.others)
         return {
             **peer_values(etcd),
-            "program": failed.program,
+            **self._program_values(),
             "member": etcd.member_path,
             "wal": etcd.wal_dir,
             "staged_wal": failed.staged_wal,
-            "owner": owner_of(failed.view, (other.view for other in self.others)),
             "name": etcd.member,
             "revision": str(newest),
             "others": " ".join(others),

@@ -1,9 +1,10 @@
 # Runs etcd with an empty folder until it has joined the others and holds their data, then stops it.
 # values: program member [wal] [staged_wal] owner name peer_url peer_address revision others
-# values: [peer_ca] [peer_cert] [peer_key] flags...
+# values: [runs_as] [peer_ca] [peer_cert] [peer_key] flags...
 #   wal          a log in a folder of its own. etcd writes it into STAGED_WAL first: it would delete WAL itself, and all
 #                that was set aside there, and fail if that is a mount point (etcd 3.5, server/storage/wal/wal.go, renameWAL)
 #   owner        `UID:GID MODE LABEL`
+#   runs_as      `UID:GID` of the service
 #   revision     the least that it must reach
 #   others       words PEER_URL=ADDRESS
 #   RUN/joined   it has joined; while RUN/joined.part is not empty, its log is on the way into WAL
@@ -12,6 +13,7 @@
 {% include "host/lib/hashkv.sh" %}
 {% include "host/lib/wal.sh" %}
 {% include "host/lib/etcd_tools.sh" %}
+{% include "host/lib/as_etcd.sh" %}
 user=${owner%% *}
 done=$STATE/$RUN/joined data=${member%/*}
 socket=kr-$RUN:0 # in its folder: etcd accepts only HOST:PORT as an address (etcd 3.5, client/pkg/types/urls.go)
@@ -53,11 +55,10 @@ set -- --name "$name" --data-dir "$data" --initial-cluster "$cluster" --initial-
 umask 077
 mkdir -p "$data" && cd "$data" || exit 1
 [ -z "$wal" ] || give_wal_folder "$wal" "$owner" || { echo "cannot give $wal to $user"; exit 1; }
-is_trusted "$program" || { echo "others than root can change $program: it does not run as root"; exit 1; }
+as_etcd "$program" "$user" "$runs_as" "$peer_key" || exit 1
 exec 8<"$program" || exit 1
 set -- /proc/self/fd/8 "$@" # etcd's own user may not be able to open the run's folder
-[ "$user" = "$(id -u):$(id -g)" ] || set -- setpriv --reuid "${user%:*}" --regid "${user#*:}" --clear-groups "$@"
-timeout -k 10 6900 "$@" & # it ends even if this script is killed
+timeout -k 10 6900 $become "$@" & # it ends even if this script is killed
 joining=$!
 stop() {
     kill "$joining" 2>/dev/null

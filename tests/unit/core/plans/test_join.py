@@ -190,3 +190,11 @@ def test_without_an_agent_the_member_alone_is_stopped_and_joins_before_its_servi
     assert look.host == FAILED
     assert isinstance(look.call, Exec)
     assert look.call.argv[-1].endswith("/joined")
+
+
+def test_authentication_blocks_before_the_member_is_stopped() -> None:
+    seen = {
+        name: altered(view, live=view.member.live and replace(view.member.live, wants_user=True))
+        for name, view in listing("etcd0", "etcd2").items()
+    }
+    assert [it.name for it in check_join(seen, FAILED, aided=False)] == ["etcd-auth"]
