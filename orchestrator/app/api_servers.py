@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from orchestrator.app import refusals
 from orchestrator.app.cluster import Cluster
 from orchestrator.core.hosts.api_calls import Answer, Answers, Door, Request, ask_script, calls, read_answers
-from orchestrator.core.hosts.network import peer_address
+from orchestrator.core.hosts.network import api_addresses
 from orchestrator.core.model.outcome import Failure
 from orchestrator.errors import UnreachableError, ours
 
@@ -50,8 +50,7 @@ async def find_api(cluster: Cluster) -> HostApi:
         if not view.api.is_there:
             continue
         host = cluster.inventory.host(name)
-        addresses = tuple(dict.fromkeys(("127.0.0.1", peer_address(host, view))))
-        found = HostApi(cluster, name, Door(view.api.port, addresses, host.paths.kubeconfig))
+        found = HostApi(cluster, name, Door(view.api.port, api_addresses(host, view), host.paths.kubeconfig))
         said = await found.call((Request("GET", "/readyz"),))
         if not said.fault and said.answers[0].is_good:
             return found

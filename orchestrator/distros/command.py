@@ -15,6 +15,8 @@ _BEGINS = frozenset((";", "&", "&&", "|", "||", "(", "{", "then", "do", "else", 
 """After these words a shell expects a program."""
 _ALONE = frozenset(("-d", "--detach", "-i", "--interactive", "-t", "--tty", "-it", "--rm", "--init", "--privileged"))
 """Options of `docker run` without a value."""
+_PLAIN = re.compile(r"""(?:GOMAXPROCS=\$\(nproc\) +)?(?:exec +)?(/[\w/.,:=@%+"' \[\]-]*)""")
+"""One program with arguments in which a shell expands nothing."""
 
 
 class Expansions:
@@ -43,6 +45,14 @@ def programs(words: Sequence[str]) -> Iterator[str]:
         if name not in _STARTERS:  # until Kubernetes 1.18, hyperkube is one program for all parts
             yield f"kube-{name.removeprefix('kube-')}" if before == "hyperkube" else name
             return
+
+
+def behind_shell(words: tuple[str, ...]) -> tuple[str, ...]:
+    """The command that a shell starts, if it does nothing else, as in Red Hat's etcd.service; else the same words."""
+    match words:
+        case (shell, "-c", script) if posixpath.basename(shell) in SHELLS and (found := _PLAIN.fullmatch(script)):
+            return shell_words(found[1])
+    return words
 
 
 def script_of(words: Sequence[str]) -> tuple[str, ...]:

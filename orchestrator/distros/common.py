@@ -63,7 +63,7 @@ def read_basics(host: Host, facts: Mapping[str, str], clock_offset_s: float) -> 
         hosts_file=facts.get("hosts", ""),
         state_disk=parse_disk(facts.get("state_disk", "")),
         state_is_open=facts.get("state_is_open", "").strip() == "yes",
-        noexec="noexec" in facts.get("state_options", "").rpartition("\n")[2].split(","),
+        noexec="noexec" in facts.get("state_options", "").strip().rpartition("\n")[2].split(","),
         live_restore=bool(facts.get("live_restore", "").strip()),
         selinux_enforces=facts.get("selinux_enforces", "").strip() == "1",
         runtimes=parse_units(facts.get("runtime_units", "")),
@@ -110,10 +110,11 @@ def read_volume(view: MasterView, facts: dict[str, str]) -> MasterView:
     """Add the output of that look to the view."""
     stat = facts.get("data_stat", "").split()
     inodes = facts.get("data_inodes", "").split()
+    counts_inodes = len(inodes) > 3 and inodes[1] != "0"  # btrfs has no limit, and says 0 of 0
     kib = facts.get("data_kib", "").split()
     volume = VolumeView(
         data_disk=parse_disk(facts.get("data_disk", "")),
-        free_inodes=whole_number(inodes[3], None) if len(inodes) > 3 else None,
+        free_inodes=whole_number(inodes[3], None) if counts_inodes else None,
         data_bytes=whole_number(kib[0]) * 1024 if kib else 0,
         database_bytes=whole_number(facts.get("database_bytes", "")),
         data_written_s=whole_number(facts.get("data_written", "")),

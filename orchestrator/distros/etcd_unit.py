@@ -87,7 +87,9 @@ def _member(host: Host, service: Service, facts: Mapping[str, str], unit: str) -
     settings, where = _settings(service, facts, unit, container)
 
     def there(path: str) -> str:
-        return on_host(path, container.volumes) or path if container and path else path
+        if container and path:
+            return on_host(path, container.volumes) or path
+        return path and posixpath.join(service.folder, path)
 
     inside = posixpath.join(service.folder, required(settings, "data-dir", where))
     if container and not host.paths.data and not on_host(inside, container.volumes):
@@ -155,9 +157,9 @@ def _configuration(text: str, path: str) -> dict[str, str]:
         raise SettingsError(f"{path} is not YAML: {error}") from error
     if not isinstance(document, dict):
         raise SettingsError(f"{path} is not an etcd configuration: expected a mapping")
-    settings = {str(key): str(value) for key, value in document.items() if not isinstance(value, dict | list)}
+    settings = {str(key): str(value) for key, value in document.items() if not isinstance(value, dict | list | None)}
     for section, prefix in _SECURITY.items():
         inside = document.get(section)
         for key, value in inside.items() if isinstance(inside, dict) else ():
-            settings[f"{prefix}{key}"] = str(value)
+            settings[f"{prefix}{key}"] = "" if value is None else str(value)
     return settings

@@ -25,8 +25,8 @@ FACTS = {
 }
 
 
-_NEEDS_USER = ("user name is empty", "permission denied")
-"""etcd's words if authentication is enabled (etcd 3.5, api/v3rpc/rpctypes/error.go)."""
+_NEEDS_USER = ("user name is empty", "permission denied", "CommonName of client sending a request against gateway")
+"""etcd's words if authentication is enabled (etcd 3.5, api/v3rpc/rpctypes/error.go, server/embed/serve.go)."""
 
 
 def parse_live(facts: dict[str, str]) -> LiveMember | None:

@@ -14,6 +14,7 @@ from types import MappingProxyType
 from urllib.parse import urlsplit
 
 from orchestrator.core.hosts.etcd_config import NO_QUOTA_BYTES, QUOTA_BYTES, EtcdConfig, Tls
+from orchestrator.core.hosts.network import is_address
 from orchestrator.core.hosts.view import ApiServer
 from orchestrator.core.text import whole_number
 
@@ -30,6 +31,8 @@ READ = (
     *_SHARED,
 )
 """All settings of etcd that a restore uses."""
+
+_EVERYWHERE = ("", "0.0.0.0", "::")  # noqa: S104 - only compared with
 
 Words = tuple[tuple[str, str], ...]
 
@@ -77,15 +80,15 @@ def etcd_config(
     owner: str = "0:0",
 ) -> EtcdConfig:
     """Make a member's configuration; ``certificate`` and ``on_host`` map its paths to paths on the host.
-
-    ``path`` is the file that has the settings, for messages; ``data`` is the data volume. Raises SettingsError.
-    """
+    ``path`` is the file that has the settings, for messages; ``data`` is the data volume. Raises SettingsError."""
     http_urls = settings.get("listen-client-http-urls", "")  # with it, the client port speaks gRPC only
+    name, peer_url = required(settings, "name", path), _peer_url(settings, path)
+    client_url = required(settings, "advertise-client-urls", path).split(",")[0]
     return EtcdConfig(
-        member=required(settings, "name", path),
-        peer_url=_peer_url(settings, path),
-        client_url=required(settings, "advertise-client-urls", path).split(",")[0],
-        initial_cluster=_initial_cluster(required(settings, "initial-cluster", path), path),
+        member=name,
+        peer_url=peer_url,
+        client_url=client_url,
+        initial_cluster=_initial_cluster(settings.get("initial-cluster") or f"{name}={peer_url}", path),
         token=settings.get("initial-cluster-token") or "etcd-cluster",
         data=data,
         member_path=member_path,
@@ -93,7 +96,7 @@ def etcd_config(
         client_tls=_tls(settings, "", certificate),
         address=_listen_address(settings.get("listen-peer-urls", "")),
         client_address=_listen_address(http_urls or settings.get("listen-client-urls", "")),
-        http_url=http_urls.split(",")[0],
+        http_url=_http_url(http_urls, client_url),
         aliases=dict(aliases),
         image=image,
         wal_dir=_wal_dir(on_host(settings.get("wal-dir", "")), member_path),
@@ -117,7 +120,9 @@ def api_server(words: Words, on_host: Callable[[str], str] = str) -> ApiServer:
     def listed(flag: str) -> tuple[str, ...]:
         return tuple(part for name, value in words if name == flag for part in value.split(",") if part)
 
+    bound = dict(words).get("bind-address", "")
     return ApiServer(
+        address=bound if is_address(bound) and bound not in _EVERYWHERE else "",
         client_ca="".join(paths("client-ca-file")[-1:]),
         service_account_keys=tuple(
             dict.fromkeys((*paths("service-account-key-file"), *paths("service-account-signing-key-file")))
@@ -198,4 +203,10 @@ def _initial_cluster(text: str, path: str) -> dict[str, str]:
 
 def _listen_address(urls: str) -> str:
     host = urlsplit(urls.split(",")[0]).hostname or ""
-    return "127.0.0.1" if host in ("", "0.0.0.0", "::", "localhost") else host  # noqa: S104 - only compared with
+    return "127.0.0.1" if host in (*_EVERYWHERE, "localhost") else host
+
+
+def _http_url(urls: str, client_url: str) -> str:
+    """Return the first URL, with the member's own name in the place of all addresses: no certificate has those."""
+    url, name = urls.split(",")[0], client_url.partition("//")[2].rpartition(":")[0]
+    return url.replace("//0.0.0.0:", f"//{name}:").replace("//[::]:", f"//{name}:")

@@ -13,7 +13,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
 from orchestrator.core.text import whole_number
-from orchestrator.distros.command import Expansions
+from orchestrator.distros.command import Expansions, behind_shell
 
 PROPERTIES = ("ExecStart", "Environment", "EnvironmentFiles", "User", "WorkingDirectory", "RootDirectory")
 """The properties that `templates/host/lib/unit_facts.sh` asks for, in this order."""
@@ -61,7 +61,7 @@ def parse_service(properties: str, files: Sequence[str]) -> Service:
     argv = tuple(word for raw in start[3 : 3 + count] for word in _expanded(raw, environment, expansions))
     user, folder, root = ("".join(values.get(name, [])[:1]) for name in PROPERTIES[3:])
     files_of_unit = tuple(values.get("EnvironmentFiles", [])[1::2])  # a(sb): each with whether it may be missing
-    return Service(argv, environment, files_of_unit, user, folder.lstrip("!") or "/", root)
+    return Service(behind_shell(argv), environment, files_of_unit, user, folder.lstrip("!") or "/", root)
 
 
 def read_service(name: str, facts: Mapping[str, str]) -> Service:

@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from orchestrator.core.checks.bump import blind_pods, bump
 from orchestrator.core.checks.clients import clients
 from orchestrator.core.checks.cluster import addresses_fit, clients_answered, enough_masters, left_out, policy
-from orchestrator.core.checks.etcd import etcd_fits, versions_fit
+from orchestrator.core.checks.etcd import can_be_proven, etcd_fits, versions_fit
 from orchestrator.core.checks.etcd_clients import etcd_clients
 from orchestrator.core.checks.hosts import NEEDED_TOOLS, api_is_known, host_is_usable, tools
 from orchestrator.core.checks.manual import manual
@@ -64,6 +64,7 @@ def _of_hosts(
             yield from certificates(host, view)
             yield from needs(host, view)
             yield from etcd_fits(host, view, snapshot)
+            yield from can_be_proven(host, view)
             if snapshot:
                 yield from room(host, view, snapshot, method)
     for host in inventory.api_hosts:

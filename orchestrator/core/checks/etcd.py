@@ -29,6 +29,22 @@ def etcd_fits(host: Host, view: MasterView, snapshot: SnapshotFacts | None) -> I
         yield warn("learner", host.name, what, "make sure that it may vote; if not, take its host out of the inventory")
 
 
+def can_be_proven(host: Host, view: MasterView) -> Iterator[Finding]:
+    """Blocks if the restored member could not be asked for its data: API servers start only after that proof."""
+    etcd, version = view.member.config, minor(view.member.version)
+    if etcd is None or view.member.has_quorum:
+        return
+    if version and (3, 0) <= version < (3, 4):
+        what = f"etcd {dotted(version)} does not show the hash of its data on the peer port"
+        yield block("no-proof", host.name, what, "install etcd 3.4 or newer on every master")
+    for url, tls, flag in ((etcd.peer_url, etcd.peer_tls, "--peer-"), (etcd.gateway_url, etcd.client_tls, "--")):
+        if url.startswith("https:") and not (tls.ca and tls.cert):
+            remedy = f"give etcd {flag}trusted-ca-file, {flag}cert-file and {flag}key-file"
+            yield block("no-proof", host.name, f"cannot ask {url}: etcd's settings lack its certificates", remedy)
+        elif url.startswith("http:") and "curl" in view.machine.missing_tools:
+            yield block("no-proof", host.name, f"cannot ask {url} without curl", "install curl")
+
+
 def versions_fit(snapshot: SnapshotFacts, masters: Iterable[tuple[Host, MasterView]]) -> Iterator[Finding]:
     """Blocks if a master's etcd does not start with the snapshot's data, or is older than that."""
     written = written_by(snapshot.cluster_version, snapshot.storage_version)

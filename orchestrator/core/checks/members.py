@@ -32,7 +32,7 @@ def members_fit(inventory: Inventory, views: Mapping[str, MasterView]) -> Iterat
     whole = {tuple(sorted(etcd.initial_cluster.items())) for etcd in known.values() if etcd.lists_all}
     if len(whole) > 1 or any(len(found) > 1 for found in urls.values()):
         yield block("members", "", "the manifests of the masters list different peer URLs", _ALL_MEMBERS)
-    if len({etcd.token for etcd in known.values()}) > 1:
+    if len({etcd.token for etcd in known.values() if etcd.lists_all}) > 1:  # a member that joins needs none
         yield block("members", "", "the manifests of the masters have different cluster tokens", _ALL_MEMBERS)
     for host, view in views.items():
         if view.member.live:

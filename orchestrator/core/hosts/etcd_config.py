@@ -59,6 +59,11 @@ class EtcdConfig:
     checks_peers: bool = False
 
     @property
+    def gateway_url(self) -> str:
+        """Where it answers clients' questions in HTTP."""
+        return self.http_url or self.client_url
+
+    @property
     def election_ms(self) -> int:
         """Its election timeout."""
         found = [flag.partition("=")[2] for flag in self.join_flags if flag.startswith("--election-timeout=")]

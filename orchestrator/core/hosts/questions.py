@@ -1,10 +1,14 @@
-"""Questions to etcd's member, asked on its own host: the values of the scripts, and the answer about keys."""
+"""Questions to a host's own member and API server: the values of the scripts, and the answer about keys."""
 
 from __future__ import annotations
 
 from orchestrator.core.hosts.etcd_config import EtcdConfig
 from orchestrator.core.hosts.http import parse_http
+from orchestrator.core.hosts.network import api_addresses
 from orchestrator.core.hosts.packed import unpack
+from orchestrator.core.hosts.view import MasterView
+from orchestrator.core.inventory.inventory import Host
+from orchestrator.core.model.header import Values
 from orchestrator.core.model.outcome import ANSWER_BYTES_MAX
 from orchestrator.etcd.members import AnswerError, Range, parse_range
 from orchestrator.etcd.weight import TOO_HEAVY, WEIGHT_MAX, weight
@@ -43,13 +47,23 @@ def client_values(etcd: EtcdConfig) -> dict[str, str]:
     is tried if the server's is not valid for clients."""
     tls, peer = etcd.client_tls, etcd.peer_tls
     return {
-        "client_url": etcd.http_url or etcd.client_url,
+        "client_url": etcd.gateway_url,
         "client_address": etcd.client_address,
         "client_ca": tls.ca,
         "client_cert": tls.cert,
         "client_key": tls.key,
         "peer_cert": peer.cert,
         "peer_key": peer.key,
+    }
+
+
+def api_values(host: Host, view: MasterView, run: str) -> Values:
+    """The values for questions to the host's API server during that run."""
+    return {
+        "port": str(view.api.port),
+        "private": f"{host.paths.state}/{run}",
+        "kubeconfig": host.paths.kubeconfig,
+        "addresses": api_addresses(host, view),
     }
 
 

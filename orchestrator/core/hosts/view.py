@@ -25,11 +25,13 @@ class ApiServer:
     """The API server of a host: its port, and the settings that all masters must share. Paths are the host's own.
 
     ``is_there`` is false on a host without one: there is nothing to stop and to start. ``etcd_overrides`` are the
-    resources that it keeps in another etcd, as `GROUP/RESOURCE#URL;URL`.
+    resources that it keeps in another etcd, as `GROUP/RESOURCE#URL;URL`. ``address`` is the only one at which it
+    listens; empty if it listens at all of them.
     """
 
     port: int = 6443
     is_there: bool = True
+    address: str = ""
     client_ca: str = ""
     service_account_keys: tuple[str, ...] = ()
     encryption: str = ""

@@ -126,7 +126,7 @@ class Manual:
             "token": self.token,
             "peer_url": etcd.peer_url,
             "owner": owner_of(master.view, (other.view for other in self.masters)),
-            "client_url": etcd.client_url if watched else "",
+            "client_url": etcd.gateway_url if watched else "",
         }
 
     def staged(self, master: Master) -> Script:

@@ -174,7 +174,7 @@ class Restore:
         steps = [step for master in self.masters for step in self._start_steps(master)]
         barrier = Probe(
             looks=tuple(
-                Look(host=master.name, call=self._proof(master, master.etcd.client_url)) for master in self.masters
+                Look(host=master.name, call=self._proof(master, master.etcd.gateway_url)) for master in self.masters
             ),
             judge=Judge.AGREE,
             wait_s=timeouts.PROVEN_WAIT_S,

@@ -7,8 +7,9 @@ from dataclasses import dataclass
 
 from orchestrator.core import timeouts
 from orchestrator.core.hosts.distro import Distro
-from orchestrator.core.hosts.network import peer_address, port_of
-from orchestrator.core.hosts.questions import client_values
+from orchestrator.core.hosts.etcd_config import EtcdConfig
+from orchestrator.core.hosts.network import api_addresses, peer_address, port_of
+from orchestrator.core.hosts.questions import api_values, client_values
 from orchestrator.core.hosts.sockets import socket_pattern
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.call import Exec, Script
@@ -62,7 +63,7 @@ class Services:
     def quiet(self, machine: Master | ApiHost, lifts: str = "") -> Script:
         """Whether no process of API server, controller-manager and scheduler is alive on it, or ``lifts``, the folder
         of the step that lets it start again, has begun."""
-        values = {"sockets": socket_pattern(self._addresses(machine), self._api_ports(machine)), "lifts": lifts}
+        values = {"sockets": self._sockets(machine), "lifts": lifts}
         question = "no API server, controller-manager or scheduler is alive, and their ports are closed"
         return look("stop/is_quiet.sh", values, question)
 
@@ -98,12 +99,9 @@ class Services:
 
     def is_down(self, machine: Master | ApiHost) -> Script:
         """Whether nothing of the control plane is alive on it, and nothing uses the member's data or its addresses."""
-        member, addresses, ports = "", self._addresses(machine), self._api_ports(machine)
-        if isinstance(machine, Master):
-            etcd = machine.etcd
-            member, addresses = etcd.member_path, addresses | {etcd.address}
-            ports = (port_of(etcd.peer_url), port_of(etcd.client_url), *ports)
-        values: Values = {"member": member, "sockets": socket_pattern(addresses, ports), "units": self.present(machine)}
+        etcd = machine.etcd if isinstance(machine, Master) else None
+        member = etcd.member_path if etcd else ""
+        values: Values = {"member": member, "sockets": self._sockets(machine, etcd), "units": self.present(machine)}
         return look("down/is_down.sh", values, "nothing of the control plane is alive, and nothing uses etcd's data")
 
     def all_down(self, machines: Iterable[Machine]) -> Probe:
@@ -167,11 +165,16 @@ class Services:
         seen = machine.view.machine.units
         return tuple(unit for unit in units_of(self.distro, machine.host) if seen.get(unit, "not-found") != "not-found")
 
-    def _addresses(self, machine: Master | ApiHost) -> frozenset[str]:
-        return frozenset(("127.0.0.1", peer_address(machine.host, machine.view)))
-
-    def _api_ports(self, machine: Master | ApiHost) -> tuple[int, ...]:
-        return (*((machine.view.api.port,) if machine.view.api.is_there else ()), *self.distro.controller_ports)
+    def _sockets(self, machine: Master | ApiHost, etcd: EtcdConfig | None = None) -> str:
+        """The pattern of the sockets of API server and controllers, and of this etcd."""
+        host, view = machine.host, machine.view
+        own = frozenset(("127.0.0.1", peer_address(host, view)))
+        patterns = [socket_pattern(own, self.distro.controller_ports)]
+        if view.api.is_there:
+            patterns.append(socket_pattern(frozenset(api_addresses(host, view)), (view.api.port,)))
+        if etcd:
+            patterns.append(socket_pattern(own | {etcd.address}, (port_of(etcd.peer_url), port_of(etcd.client_url))))
+        return "|".join(filter(None, patterns))
 
     def held(self, master: Master | ApiHost) -> Script:
         values: Values = {
@@ -189,8 +192,7 @@ class Services:
 
     def ready(self, machine: Master | ApiHost) -> Script:
         """Asks whether the host's API server is ready."""
-        addresses = tuple(dict.fromkeys(("127.0.0.1", peer_address(machine.host, machine.view))))
-        values: Values = {"port": str(machine.view.api.port), "starts": self.lifts(machine), "addresses": addresses}
+        values: Values = {"starts": self.lifts(machine), **api_values(machine.host, machine.view, self.run)}
         return look("api/is_ready.sh", values, "the API server on this host says that it is ready")
 
     def let_go(self, machine: Master | ApiHost) -> Iterable[Step]:

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 
 from orchestrator.core import timeouts
 from orchestrator.core.hosts.distro import Distro
-from orchestrator.core.hosts.questions import client_values
+from orchestrator.core.hosts.questions import api_values, client_values
 from orchestrator.core.hosts.view import MasterView
 from orchestrator.core.inventory.declared import Restart
 from orchestrator.core.inventory.inventory import Host, Inventory
@@ -89,17 +89,6 @@ class Workers:
                 "kubelet": f"{worker.units.kubelet}.service",
             },
         )
-        node = tuple(
-            Look(
-                host=master.name,
-                call=look(
-                    "workers/is_node_ready.sh",
-                    {"node": worker.node, "prefix": view.api.etcd_prefix, **client_values(view.member.config)},
-                ),
-            )
-            for master in self.inventory.masters
-            if (view := self.views[master.name]).member.config
-        )
         batch = policy.batch_size(len(self.inventory.workers))
         poll_s = max(timeouts.WORKER_POLL_S, timeouts.WORKER_POLL_EACH_S * batch)
         title, act = self._act(worker)
@@ -109,13 +98,21 @@ class Workers:
             title=title,
             act=act,
             done_if=Probe(
-                looks=(Look(host=worker.name, call=restarted), *node),
+                looks=(Look(host=worker.name, call=restarted), *self._node_looks(worker)),
                 judge=Judge.NODE,
                 wait_s=policy.ready_timeout_s,
                 poll_s=poll_s,
             ),
             rerunnable=True,
         )
+
+    def _node_looks(self, worker: Host) -> Iterator[Look]:
+        for master in self.inventory.masters:
+            view = self.views[master.name]
+            if view.member.config:
+                ways = {**client_values(view.member.config), **api_values(master, view, self.run)}
+                values = {"node": worker.node, "prefix": view.api.etcd_prefix, **ways}
+                yield Look(host=master.name, call=look("workers/is_node_ready.sh", values))
 
     def _act(self, worker: Host) -> tuple[str, Act]:
         if self.inventory.policies.workers.restart is Restart.REBOOT:

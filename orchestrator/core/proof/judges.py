@@ -59,7 +59,7 @@ def _judge_exit(answers: list[tuple[str, Output]]) -> Verdict:
 FACTS = {
     "lib/hashkv.sh": "hashkv_round round",
     "start/is_restored.sh": "armed files hashkv hashkv_now health kept last_words members witnessed",
-    "workers/is_node_ready.sh": "leases minions",
+    "workers/is_node_ready.sh": "leases minions served_lease served_node",
 }
 
 
@@ -114,8 +114,8 @@ def _node_reason(output: Output, since: int) -> str:
     """
     facts = parse_facts(output.text)
     try:
-        lease = read_lease(_value(facts.get("leases", "")))
-        node = read_node(_value(facts.get("minions", "")))
+        lease = read_lease(facts.get("served_lease", "").encode() or _value(facts.get("leases", "")))
+        node = read_node(facts.get("served_node", "").encode() or _value(facts.get("minions", "")))
     except (AnswerError, ObjectError, LookupError) as error:
         return f"cannot read its Node: {error}"
     if lease.renewed_at_utc is None or lease.renewed_at_utc.timestamp() < since:

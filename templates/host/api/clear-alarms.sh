@@ -1,7 +1,7 @@
 # Clears the alarms that came with the snapshot. They name members that are gone, and keep etcd read-only.
 # values: member client_url client_address client_ca client_cert client_key peer_cert peer_key
 #   client_url    and what follows: of this host's member, which is asked; MEMBER is its folder
-# It asks etcd's gateway; if that is off, it runs etcdctl, of the host or of etcd's container.
+# It asks etcd's gateway; if that is off or refuses, it runs etcdctl, of the host or of etcd's container.
 {% include "host/lib/ask_client.sh" %}
 {% include "host/lib/etcd_tools.sh" %}
 ask() { ask_client POST /v3/maintenance/alarm "$1"; }
@@ -23,7 +23,7 @@ while [ "$left" -gt 0 ]; do
         done
         ;;
     HTTP/*' 200 '*) exit 0 ;;
-    HTTP/*' 404 '*) ! by_etcdctl || exit 0 ;;
+    HTTP/1.?' 4'*) ! by_etcdctl || exit 0 ;;
     esac
     left=$((left - 1))
     sleep 1

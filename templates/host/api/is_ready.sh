@@ -1,12 +1,21 @@
-# Exits 0 if the API server on this host says that it is ready.
-# values: port starts addresses...
-#   starts  the folder of the step that lets it start
+# Exits 0 if the API server on this host says that it is ready. If it says so only after a login, and this host has none
+# that works, its answer must suffice: controllers wait behind this look. The proof then names it as not asked.
+# values: port starts [private] [kubeconfig] addresses...
+#   starts    the folder of the step that lets it start
+#   private   a folder for the client's key while this runs
 {% include "host/lib/readyz.sh" %}
+{% include "host/lib/api_client.sh" %}
 {% include "host/lib/last_words.sh" %}
-for address; do
-    answer=$(readyz "$port" "$address")
-    [ "$answer" != ok ] || exit 0
-done
-[ -n "$answer" ] || why=$(last_words kube-apiserver "$starts" | sed 's/.*err=[\\"]*//; s/[\\"].*//')
-echo "the API server on port $port is not ready: ${answer:-${why:+it has ended: }${why:-no answer}}"
+find_api "$port" "$@"
+if wants_login && log_in "$private"; then
+    answer=$(ask /readyz)
+    code=$?
+    case $answer in
+    *'"Unauthorized"'*) ;; # that says nothing about the server
+    *) is_misfit "$code" || ready=$(printf %s "$answer" | sed '/^\[+\]/d') ;;
+    esac
+fi
+if [ "$ready" = ok ] || is_unauthorized; then exit 0; fi
+[ -n "$ready" ] || why=$(last_words kube-apiserver "$starts" | sed 's/.*err=[\\"]*//; s/[\\"].*//')
+echo "the API server on port $port is not ready: ${ready:-${why:+it has ended: }${why:-no answer}}"
 exit 1

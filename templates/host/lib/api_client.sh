@@ -1,13 +1,5 @@
-# Asks the API server on this host as the user of a kubeconfig. Needs readyz.sh, and the variables port, addresses,
+# Asks the API server on this host as the user of a kubeconfig. Needs the variables port, address,
 # kubeconfig and folder: a private one for the client's key, which `access` creates and the caller removes.
-find_api() { # sets `ready` to what the API server answers to /readyz, and `address` to where
-    ready=
-    for address in $addresses; do
-        answer=$(readyz "$port" "$address")
-        ready=${answer:-$ready}
-        [ "$ready" != ok ] || break
-    done
-}
 setting() { # NAME: its values in the kubeconfig, one a line
     sed -n "s/^[ -]*$1:[[:space:]]*//p" "$kubeconfig" | tr -d "\"'\r"
 }
@@ -39,6 +31,7 @@ access() { # what is missing to ask more; nothing if all is there
     [ "$(setting insecure-skip-tls-verify)" != true ] ||
         { echo "$kubeconfig does not check who answers (insecure-skip-tls-verify)" && return; }
     mkdir -m 0700 -- "$folder" || { echo "cannot write to ${folder%/*}" && return; }
+    setting server >"$folder/server"
     # Without its own authority, kubectl too trusts those of the host.
     ! piece certificate-authority || printf 'cacert = "%s"\n' "$folder/certificate-authority" >"$folder/curl"
     login >>"$folder/curl" || if grep -qE '^ *exec:' "$kubeconfig"; then
@@ -47,13 +40,26 @@ access() { # what is missing to ask more; nothing if all is there
         echo "$kubeconfig has neither a client certificate nor a token"
     fi
 }
-# The server's certificate is valid for the name in the kubeconfig; the connection goes to this host.
-server=$(setting server 2>/dev/null | head -n 1)
-server=${server#*://}
-case $server in \[*) server=${server%%]*}] ;; *) server=${server%%[:/]*} ;; esac
 ask() { # PATH [OPTION...]: its answer
     path=$1
     shift
-    curl -q --silent --globoff --noproxy '*' --user-agent orchestrator --max-time 10 \
-        --config "$folder/curl" --connect-to "::$address:$port" "$@" "https://$server:$port$path"
+    # The server's certificate is valid for the name in the kubeconfig; the connection goes to this host.
+    read -r server <"$folder/server"
+    server=${server#*://}
+    case $server in \[*) server=${server%%]*}] ;; *) server=${server%%[:/]*} ;; esac
+    case $address in *:*) there=[$address] ;; *) there=$address ;; esac # IPv6
+    set -- --silent --globoff --noproxy '*' --user-agent orchestrator --max-time 10 --config "$folder/curl" "$@" \
+        "https://$server:$port$path"
+    curl -q --connect-to "::$there:$port" "$@"
+    code=$?
+    [ "$code" = 2 ] || return "$code" # 2: it has not asked, see fetch.sh
+    curl -q --resolve "$server:$port:$address" "$@"
+}
+is_misfit() { case $1 in 35 | 5[89] | 60 | 77) ;; *) false ;; esac; } # EXIT of `ask`: the certificates do not fit
+log_in() { # PRIVATE: whether `ask` can be used. The client's key is below that folder until this script ends.
+    umask 077
+    folder=$1/api.$$
+    trap 'rm -rf -- "$folder"' EXIT
+    trap 'exit 1' HUP INT TERM
+    [ -z "$(access)" ]
 }

@@ -9,9 +9,8 @@
 {% include "host/lib/readyz.sh" %}
 {% include "host/lib/api_client.sh" %}
 {% include "host/lib/api_versions.sh" %}
-find_api
-printf %s "$ready" | fact readyz
-[ "$ready" = ok ] || exit 0
+find_api "$port" $addresses
+[ "$ready" = ok ] || wants_login || { printf %s "$ready" | fact readyz && exit 0; }
 
 umask 077
 folder=$state/$run/api.$$
@@ -30,11 +29,11 @@ rows() { # PATH: a list as the table that kubectl shows, without the objects; th
 unasked=$(access)
 if [ -z "$unasked" ]; then
     rows '/api/v1/nodes?includeObject=None' >"$folder/nodes"
-    case $?/$(tail -n 1 "$folder/nodes") in
-    0/401 | 0/403) unasked="the user of $kubeconfig may not list nodes" ;;
-    35/* | 5[89]/* | 60/* | 77/*) unasked="$kubeconfig does not fit the API server's certificate" ;;
-    esac
+    ! is_misfit $? || unasked="$kubeconfig does not fit the API server's certificate"
+    case $(tail -n 1 "$folder/nodes") in 401 | 403) unasked="the user of $kubeconfig may not list nodes" ;; esac
+    ! wants_login || ready=$(ask /readyz)
 fi
+printf %s "$ready" | fact readyz
 [ -z "$unasked" ] || { printf %s "$unasked" | fact unasked && exit 0; }
 
 # A watch from the newest revision brings only what is written from now on.

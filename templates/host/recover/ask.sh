@@ -14,7 +14,7 @@ leave() { rm -rf -- "${folder%/*}"; }
 trap leave EXIT
 trap 'exit 1' HUP INT TERM
 {% include "host/lib/api_client.sh" %}
-find_api
+find_api "$port" $addresses
 printf %s "$ready" | fact readyz # "Unauthorized" too is an answer: these requests log in
 [ -n "$ready" ] || exit 0
 unasked=$(access)

@@ -19,7 +19,7 @@ import pytest
 from orchestrator.core.proof.api_answers import ApiAnswers, read_api
 from tests.demo.certificates import Authority
 from tests.unit.templates.host import RUN, FakeHost, tree
-from tests.unit.templates.https import https_server
+from tests.unit.templates.https import OLD_CURL, https_server
 
 NAME = "cp.lab"
 NODE_LEASES = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases"
@@ -44,6 +44,7 @@ class Fakes:
     """The answers of this API server, and the requests that it received."""
 
     ready: str = "ok"
+    refusal: str = ""  # of /readyz without a login
     nodes_status: int = 200
     renews: tuple[str, ...] = ("m1", "w1")
     holds_watches: bool = False
@@ -59,10 +60,11 @@ class Api(BaseHTTPRequestHandler):
         assert isinstance(self.connection, ssl.SSLSocket)
         parts = urlsplit(self.path)
         self.fakes.asked.append(self.path)
-        if parts.path == "/readyz":
+        is_known = self.connection.getpeercert() or self.headers["Authorization"] == f"Bearer {TOKEN}"
+        if parts.path == "/readyz" and (is_known or not self.fakes.refusal):
             self._send(200, self.fakes.ready)
-        elif not self.connection.getpeercert() and self.headers["Authorization"] != f"Bearer {TOKEN}":
-            self._send(401, {"kind": "Status", "code": 401})
+        elif not is_known:
+            self._send(401, {"kind": "Status", "reason": self.fakes.refusal})
         elif parts.path == NODE_LEASES and "watch=1" in parts.query:
             self._watch(parts.query)
         else:
@@ -284,3 +286,40 @@ def test_the_key_is_for_root_alone_and_in_no_argument(host: FakeHost, server: Se
     assert modes == {"drwx------", "-rw-------"}
     key = base64.b64encode((server.pki / "ca-client.key").read_bytes()).decode()
     assert not [call for call in host.calls if key[:40] in call or "PRIVATE" in call]
+
+
+def test_an_old_curl_asks_all(host: FakeHost, server: Server) -> None:
+    host.program("curl", OLD_CURL)
+    assert ask(host, server, kubeconfig(host, server.pki)).nodes == NODES
+
+
+def barrier_opens(host: FakeHost, server: Server, path: Path) -> bool:
+    before = tree(host.state)
+    values = {"port": server.port, "starts": "", "private": host.folder, "kubeconfig": path}
+    ended = host.look("api/is_ready.sh", addresses=("127.0.0.1", "127.0.0.9"), **values)
+    assert tree(host.state) == before, "it leaves a file behind"
+    return ended.returncode == 0
+
+
+@pytest.mark.parametrize("ready", ["ok", "[-]etcd failed"])
+@pytest.mark.parametrize("refusal", ["Unauthorized", "Forbidden"])
+def test_a_hardened_server_is_asked_with_a_login(
+    host: FakeHost, server: Server, fakes: Fakes, ready: str, refusal: str
+) -> None:
+    fakes.refusal, fakes.ready = refusal, ready
+    path = kubeconfig(host, server.pki)
+    assert barrier_opens(host, server, path) is ask(host, server, path).is_asked is (ready == "ok")
+
+
+def test_a_hardened_server_without_a_login_is_not_called_ready(host: FakeHost, server: Server, fakes: Fakes) -> None:
+    fakes.refusal = "Unauthorized"
+    for path in (host.root / "gone.conf", kubeconfig(host, server.pki, ca="stranger")):
+        found = ask(host, server, path)
+        assert barrier_opens(host, server, path)
+        assert str(path) in found.unasked
+        assert not found.is_ready
+
+
+def test_forbidden_is_a_server_that_is_starting(host: FakeHost, server: Server, fakes: Fakes) -> None:
+    fakes.refusal = "Forbidden"
+    assert not barrier_opens(host, server, host.root / "gone.conf")

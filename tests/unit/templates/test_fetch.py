@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import base64
 import json
+import os
 import shutil
+import socket
 import ssl
 import subprocess
 import time
@@ -15,13 +17,14 @@ from pathlib import Path
 
 import pytest
 
+from orchestrator.adapters.templates import read_templates
 from orchestrator.core.hosts.http import HttpAnswer, parse_http
 from orchestrator.core.model.outcome import Output
 from orchestrator.core.proof.judges import read_shown
 from orchestrator.core.proof.restored import Shown
 from tests.demo.certificates import Authority
 from tests.unit.templates.host import RUN, Ended, FakeHost, client_values, peer_values
-from tests.unit.templates.https import https_server
+from tests.unit.templates.https import OLD_CURL, https_server
 
 NAME = "etcd0.kublr.local"
 NEEDED = "base64 cat date env find grep head mv openssl printf sed sh sleep sort stat sync tail timeout tr wc"
@@ -85,10 +88,12 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
         yield Server(port, pki)
 
 
-@pytest.fixture(params=["curl", "openssl"])
+@pytest.fixture(params=["curl", "old curl", "openssl"])
 def asking(request: pytest.FixtureRequest, host: FakeHost) -> FakeHost:
-    """The unchanged host, or a host without curl."""
-    if request.param == "curl":
+    """The unchanged host, one with an old curl, or one without curl."""
+    if request.param == "old curl":
+        host.program("curl", OLD_CURL)
+    if request.param != "openssl":
         return host
     bare = host.root / "bare"
     bare.mkdir()
@@ -102,7 +107,11 @@ def asking(request: pytest.FixtureRequest, host: FakeHost) -> FakeHost:
 def ask(host: FakeHost, server: Server, url: str, tls: tuple[Path, Path, Path] | None = None) -> dict[str, HttpAnswer]:
     """Run `workers/is_node_ready.sh`, which sends two POST requests with a body; return the answers."""
     facts = host.facts(
-        "workers/is_node_ready.sh", node="worker-1", prefix="/prod", **client_values(url, tls or server.tls)
+        "workers/is_node_ready.sh",
+        node="worker-1",
+        prefix="/prod",
+        addresses=(),
+        **client_values(url, tls or server.tls),
     )
     return {name: parse_http(text) for name, text in facts.items()}
 
@@ -185,7 +194,7 @@ def witnessed(host: FakeHost, server: Server, revision: int) -> str:
     host.program("systemctl", "")
     ended = start(host, server, revision)
     assert ended.returncode == 0
-    assert host.calls == ["systemctl start kublr.service"]
+    assert [call for call in host.calls if not call.startswith("curl")] == ["systemctl start kublr.service"]
     path = host.folder / "witnessed"
     deadline = time.monotonic() + 30
     while not path.exists() and time.monotonic() < deadline:
@@ -252,3 +261,14 @@ def test_api_server_that_is_not_ready_names_the_checks_that_fail(asking: FakeHos
         ended = asking.look("api/is_ready.sh", port=port, starts="", addresses=("127.0.0.1",))
     why = "[-]etcd failed: reason withheld\nreadyz check failed\n"
     assert (ended.returncode, ended.stdout) == (1, f"the API server on port {port} is not ready: {why}")
+
+
+def test_silence_has_one_exit_code(asking: FakeHost, server: Server) -> None:
+    """By that code a safety snapshot does not wait 25 minutes for a member without a quorum."""
+    script = f'{read_templates()["host/lib/fetch.sh"]}\nfetch_s=1\nfetch GET "$@"'
+    environment = {"PATH": f"{asking.programs}:{os.environ['PATH']}", **asking.environment}
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        url = f"https://{NAME}:{silent.getsockname()[1]}/version"
+        argv = [*asking.shell, "-c", script, "sh", url, "127.0.0.1", *map(str, server.tls)]
+        ended = subprocess.run(argv, env=environment, capture_output=True, check=False, timeout=30)
+    assert (ended.returncode, ended.stdout) == (28, b"")

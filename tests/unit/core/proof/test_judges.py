@@ -132,6 +132,14 @@ def test_node_ready_since_restart() -> None:
     assert judged(objects(0)) == (Answer.YES, "")
 
 
+@pytest.mark.parametrize(("ready", "answer"), [("True", Answer.YES), ("False", Answer.NO)])
+def test_the_api_server_shows_a_node_that_etcd_hides(ready: str, answer: Answer) -> None:
+    lease = {"kind": "Lease", "spec": {"renewTime": datetime.fromtimestamp(RESTARTED_AT, UTC).isoformat()}}
+    node = {"kind": "Node", "status": {"conditions": [{"type": "Ready", "status": ready}]}}
+    said = printed(leases=stored(b"k8s:enc:aescbc:"), served_lease=json.dumps(lease), served_node=json.dumps(node))
+    assert judged(Output(0, said))[0] is answer
+
+
 def test_most_masters_that_answer_decide() -> None:
     silent = Output(None, failure=Failure.UNREACHABLE)
     assert judged(silent, objects(), silent) == (Answer.YES, "")

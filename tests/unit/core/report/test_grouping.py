@@ -36,8 +36,8 @@ def test_a_verbose_plan_shows_alike_commands_once(printed: Printed) -> None:
     two = builders.plan(builders.inventory(workers=2))
     text, short = (printed(print_plan, it, verbose=1, width=200) for it in (plan, two))
     assert len(text.splitlines()) <= len(short.splitlines()) + 2
-    assert "look all masters: workers/is_node_ready.sh " in text
-    assert "look all masters: (199 more, each with another worker's name)" in text
+    assert "look master-1: workers/is_node_ready.sh " in text
+    assert "look master-1: (199 more, each with another worker's name)" in text
     assert "node=worker-1 " in short and "node=worker-2 " in short
 
 

@@ -1,0 +1,115 @@
+"""Settings that are right, and that the lab's hosts do not have."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import replace
+
+import pytest
+
+from orchestrator.core.checks.etcd import can_be_proven
+from orchestrator.core.checks.members import members_fit
+from orchestrator.core.hosts.etcd_config import EtcdConfig
+from orchestrator.core.hosts.network import api_addresses, peer_address
+from orchestrator.distros.common import read_volume
+from tests.unit.builders import altered, etcd_of, inventory, masters, plan
+from tests.unit.distros.test_systemd import fault, host, read, text, told
+
+ALONE = """name: a
+data-dir: /data
+initial-advertise-peer-urls: https://etcd-a:2380
+advertise-client-urls: https://etcd-a:2379
+"""
+
+
+def configured(more: str) -> EtcdConfig:
+    unit = told("/usr/bin/etcd", "--config-file=/c").replace('s ""', 's "/srv"', 1)
+    view = read(etcd_unit=unit, config_path="/c", config=ALONE + more)
+    assert view.member.config, view.faults
+    return view.member.config
+
+
+def test_keys_without_a_value_as_in_etcds_sample() -> None:
+    assert configured("wal-dir:\ninitial-cluster:\npeer-transport-security:\n  cert-file:\n") == configured("")
+
+
+def test_a_member_without_an_initial_cluster_lists_itself() -> None:
+    assert configured("").initial_cluster == {"a": "https://etcd-a:2380"}
+
+
+def test_relative_paths_begin_in_the_units_folder() -> None:
+    etcd = configured("wal-dir: log\npeer-transport-security: {cert-file: pki/a.crt}")
+    assert (etcd.wal_dir, etcd.peer_tls.cert, etcd.peer_tls.key) == ("/srv/log", "/srv/pki/a.crt", "")
+
+
+@pytest.mark.parametrize("url", ["https://0.0.0.0:2382", "https://[::]:2382"])
+def test_a_port_for_http_on_all_addresses(url: str) -> None:
+    etcd = configured(f"listen-client-http-urls: {url}")
+    assert (etcd.http_url, etcd.client_address) == ("https://etcd-a:2382", "127.0.0.1")
+
+
+def test_red_hats_unit_starts_etcd_by_a_shell() -> None:
+    script = r"GOMAXPROCS=$(nproc) /usr/bin/etcd --name=\"${ETCD_NAME}\" --data-dir=\"${ETCD_DATA_DIR}\""
+    unit = told("/bin/bash", "-c", script, environment='as 1 "ETCD_NAME=master-1"')
+    etcd = read(etcd_unit=unit).member.config
+    assert etcd
+    assert (etcd.program, etcd.member, etcd.data) == ("/usr/bin/etcd", "master-1", "/mnt/master-pd/etcd/default")
+
+
+@pytest.mark.parametrize("script", ["ETCD_NAME=b /bin/etcd", "/bin/etcd --name=$(hostname)", "/bin/etcd; /bin/etcd"])
+def test_a_shell_that_does_more_is_refused(script: str) -> None:
+    assert "not etcd itself" in fault(read(etcd_unit=told("/bin/bash", "-c", script)))
+
+
+def test_a_member_that_joined_has_no_token() -> None:
+    joined = text("etcd.default") + (
+        "ETCD_NAME=master-2\nETCD_INITIAL_ADVERTISE_PEER_URLS=https://10.40.0.12:2380\nETCD_INITIAL_CLUSTER_TOKEN=\n"
+    )
+    views = {"master-1": read(), "master-2": read(etcd_environment_1=joined)}
+    assert {finding.name for finding in members_fit(inventory(2, 0), views)} == {"old-members"}
+
+
+@pytest.mark.parametrize(("line", "free"), [("/dev/sda2 0 0 0 - /var", None), ("/dev/sda2 9 9 0 100% /var", 0)])
+def test_btrfs_counts_no_inodes(line: str, free: int | None) -> None:
+    assert read_volume(read(), {"data_inodes": line}).volume.free_inodes == free
+
+
+@pytest.mark.parametrize(("bound", "asked"), [("10.50.0.11", ("10.50.0.11",)), ("::", ("127.0.0.1", "10.40.0.11"))])
+def test_ssh_has_a_network_of_its_own(bound: str, asked: tuple[str, ...]) -> None:
+    managed = host().model_copy(update={"address": "192.168.1.5"})
+    view = read(api_unit=told("/usr/bin/kube-apiserver", f"--bind-address={bound}"))
+    own = frozenset(("192.168.1.5", "10.40.0.11", "10.50.0.11"))
+    view = replace(view, machine=replace(view.machine, own_addresses=own))
+    assert peer_address(managed, view) == "10.40.0.11"
+    assert api_addresses(managed, view) == asked
+
+
+def test_a_balancer_may_keep_the_api_servers_port_on_loopback() -> None:
+    views = {name: replace(it, api=replace(it.api, port=6443, address="10.50.0.11")) for name, it in masters().items()}
+    planned = plan(views=views).model_dump_json()
+    assert "0B00320A:192B" in planned
+    assert "0100007F:192B" not in planned
+
+
+def test_no_question_goes_to_a_port_for_grpc_alone() -> None:
+    url = "https://etcd:2382"
+    views = {name: altered(it, config=replace(etcd_of(it), http_url=url)) for name, it in masters().items()}
+    assert set(re.findall(r'"client_url":"([^"]+)"', plan(views=views).model_dump_json())) == {url}
+
+
+@pytest.mark.parametrize(("mounts", "noexec"), [("rw\nrw,noexec,relatime\n", True), ("rw,noexec\nrw\n", False)])
+def test_the_last_mount_says_whether_programs_run(mounts: str, noexec: bool) -> None:
+    assert read(state_options=mounts).machine.noexec is noexec
+
+
+@pytest.mark.parametrize(
+    ("changes", "what"),
+    [
+        ({"config": configured("peer-transport-security: {auto-tls: true}")}, "lack its certificates"),
+        ({"installed": "3.3.11"}, "etcd 3.3 does not show"),
+        ({"config": configured("listen-client-http-urls: http://a:1"), "missing_tools": {"curl"}}, "without curl"),
+    ],
+)
+def test_a_member_that_cannot_be_asked_blocks_before_the_stop(changes: dict[str, object], what: str) -> None:
+    assert not list(can_be_proven(host(), read()))
+    assert any(what in finding.what for finding in can_be_proven(host(), altered(read(), **changes)))
