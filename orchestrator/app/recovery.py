@@ -13,6 +13,7 @@ from orchestrator.core.hosts.api_calls import Answer, Request
 from orchestrator.core.snapshots.objects import are_written_for, has_ended, is_made_again, services_with_selector
 from orchestrator.core.snapshots.recovery import (
     DEFINITIONS,
+    DELETED,
     NAMESPACES,
     VOLUMES,
     WRITTEN,
@@ -35,7 +36,7 @@ from orchestrator.core.snapshots.served_versions import definition_v1, group_of,
 from orchestrator.core.text import count, few, one_per_line
 from orchestrator.core.timeouts import EARLY_POLL_S, EARLY_S
 from orchestrator.errors import HaltedError, OrchestratorError, RefusedError, UsageError, again
-from orchestrator.etcd.api_groups import served_as
+from orchestrator.etcd.api_groups import NOT_SERVED, served_as
 from orchestrator.etcd.registry import ObjectKey
 from orchestrator.etcd.store import Store
 from orchestrator.ports import ApiServer, Clock, Reporter
@@ -70,7 +71,7 @@ async def plan_recovery(api: ApiServer, snapshot: Path, wanted: Wanted, reporter
     missing = {it.key.name for it in first if it.key.resource == NAMESPACES}
     items = await planning.compare(chosen, missing)
     items = [*first, *await planning.with_volumes(items)]
-    ordered = in_order({it.key: it for it in (*items, *others)}.values())
+    ordered = in_order((*items, *others))
     return Recovery(ordered, await _rehearse(api, ordered, missing))
 
 
@@ -87,9 +88,12 @@ class _Planning:
         matches = parse_selector(self.wanted.labels)
         asked = objects.wanted_of(self.store, self.wanted.what, self.wanted.namespace)
         for it in objects.read(objects.find(self.store, asked), secrets=True):
+            is_meant = it.fault or matches((it.value.get("metadata") or {}).get("labels") or {})
+            if not is_meant or (it.key.resource in NOT_SERVED and not asked.resource):
+                continue
             if it.fault or not served_as(it.key.resource):
                 others.append(Item(it.key, Fate.UNREADABLE, it.fault or "no known API serves it"))
-            elif matches((it.value.get("metadata") or {}).get("labels") or {}):
+            else:
                 chosen[it.key] = it.value
                 if it.unknown:
                     fields = ", ".join(it.unknown)
@@ -114,7 +118,7 @@ class _Planning:
         keys = parents(chosen) - chosen.keys()
         needed = {key: value for key, value in self._stored(NAMESPACES, DEFINITIONS).items() if key in keys}
         found = await self.compare(needed, set())
-        if deleted := [it.key.name for it in found if it.fate is Fate.IN_THE_WAY]:
+        if deleted := [it.key.name for it in found if it.why == DELETED]:
             raise RefusedError(f"still being deleted: {', '.join(deleted)}; wait until it is gone", again())
         return [it for it in found if it.fate is Fate.CREATE]
 

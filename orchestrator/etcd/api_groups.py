@@ -6,6 +6,10 @@ Source: kubernetes/kubernetes v1.20 to v1.37, pkg/kubeapiserver/default_storage_
 (SpecialDefaultResourcePrefixes) and the storage providers in pkg/registry/*/rest/storage_*.go.
 """
 
+from orchestrator.etcd.registry import OTHER
+
+NOT_SERVED = frozenset(("masterleases", "peerserverleases", "ranges", OTHER))
+"""What API servers keep in etcd for themselves: their leases, and the addresses and ports that they have given."""
 _BUILT_IN = {
     "": "configmaps endpoints events limitranges namespaces nodes persistentvolumeclaims persistentvolumes pods "
     "podtemplates replicationcontrollers resourcequotas secrets serviceaccounts services",

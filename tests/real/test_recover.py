@@ -120,6 +120,12 @@ def test_manifests_are_printed_for_kubectl(plane: ControlPlane) -> None:
     assert not changes(before, plane.objects())
 
 
+def test_labels_alone_choose_from_all_namespaces(plane: ControlPlane) -> None:
+    ended = recover(plane, "-l", "app=web", "--confirm", NAME)
+    assert ended.code == 0, ended
+    assert "no such object" in recover(plane, "-l", "app=mistyped").error
+
+
 def test_newer_objects_stay_unless_they_are_to_be_replaced(plane: ControlPlane) -> None:
     plane.kubectl("patch", "configmap/prices", "--namespace=shop", '--patch={"data":{"tea":"9"}}')
     plane.kubectl("delete", "secret/login", "service/web", "--namespace=shop")

@@ -14,14 +14,12 @@ from pydantic import Field
 
 from orchestrator.core.hosts.facts import parse_facts
 from orchestrator.core.model.call import Script
-from orchestrator.core.model.cost import MASTERS
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.text import whole_number
 from orchestrator.core.timeouts import RENEWAL_S, SERVED_LOOK_S
-from orchestrator.etcd.api_groups import served_as
+from orchestrator.etcd.api_groups import NOT_SERVED, served_as
 from orchestrator.etcd.frozen import Frozen
-from orchestrator.etcd.registry import OTHER
 
 _NAMES = """
 certificatesigningrequests controllerrevisions csinodes csistoragecapacities endpoints endpointslices events ipaddresses
@@ -32,9 +30,6 @@ SELF_WRITTEN = frozenset(_NAMES.split())
 numbers prove nothing. Source: kubernetes/kubernetes v1.34 pkg/controller (certificates/cleaner, history, endpoint,
 endpointslice, job, cronjob, podgc, deployment, resourceclaim, volume/attachdetach), pkg/kubelet (nodelease, csi),
 pkg/registry/core/service/ipallocator/controller; events expire (kube-apiserver `--event-ttl`, 1 h)."""
-
-_NOT_SERVED = frozenset((MASTERS, "peerserverleases", "ranges", OTHER))
-"""What API servers keep in etcd for themselves: their leases, and the addresses and ports that they have given."""
 
 
 class ApiAnswers(Frozen):
@@ -99,7 +94,7 @@ def _look(plan: Plan, host: str, ready: Script) -> Script:
 def expected_counts(plan: Plan) -> dict[str, int]:
     """The snapshot's objects by resource, without what nobody can expect to stay the same."""
     counts = plan.cost.counts if plan.cost and plan.kind == "restore" else ()
-    hidden = SELF_WRITTEN | _NOT_SERVED
+    hidden = SELF_WRITTEN | NOT_SERVED
     return {row.resource: row.snapshot for row in counts if row.resource not in hidden and row.snapshot}
 
 

@@ -9,6 +9,7 @@ from typing import Any
 from orchestrator.core.inventory.document import did_you_mean
 from orchestrator.core.snapshots.served_versions import definition_v1
 from orchestrator.errors import UsageError
+from orchestrator.etcd.api_groups import served_as
 from orchestrator.etcd.registry import OTHER
 
 Json = Any
@@ -49,7 +50,7 @@ _MADE = ("events", "leases", "masterleases", "ranges")
 _OF_API_SERVER = ("services", "endpoints", "endpointslices")
 """How pods find the API server: it writes these itself, as `default/kubernetes`."""
 _KEPT = ("secrets", "persistentvolumeclaims")
-"""Resources that an operator's controller would make again with another password, or another disk."""
+"""Resources that a controller would make again with another password, or another disk. Only a pod's own may end."""
 LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
 _WRITTEN = (
     "control-plane.alpha.kubernetes.io/leader",
@@ -78,15 +79,17 @@ _GENERATED = re.compile(r"-token-[bcdfghjklmnpqrstvwxz2456789]{5}")
 def resource_named(word: str, known: Collection[str]) -> str:
     """Return the resource that the operator means: plural, singular, kind or short name, with or without its group.
 
-    Raises UsageError with the nearest one if the snapshot has none.
+    Raises UsageError with the nearest one if the snapshot has none, or if several groups have it.
     """
-    wanted = SHORT.get(word.lower(), word.lower())
-    plurals = (wanted, f"{wanted}s", f"{wanted}es", f"{wanted.removesuffix('y')}ies")
-    for plural in plurals:
-        plural = SHORT.get(plural, plural)
-        found = [name for name in known if plural in (name, name.partition(".")[0])]
+    kind, _, group = word.lower().partition(".")
+    wanted = SHORT.get(kind, kind)
+    in_group = sorted(name for name in known if not group or served_as(name).startswith(f"{group}/"))
+    for plural in (wanted, f"{wanted}s", f"{wanted}es", f"{wanted.removesuffix('y')}ies"):
+        found = [name for name in in_group if name.partition(".")[0] in (plural, SHORT.get(plural))]
+        if len(found := [name for name in found if "." not in name] or found) > 1:
+            raise UsageError(f"{word} may mean {' or '.join(found)}: name one of them")
         if found:
-            return min(found, key=len)
+            return found[0]
     names = sorted(name for name in known if name != OTHER)
     raise UsageError(f"the snapshot has no {word}{did_you_mean(wanted, names)}")
 
@@ -94,10 +97,10 @@ def resource_named(word: str, known: Collection[str]) -> str:
 def is_made_again(resource: str, value: Mapping[str, Json]) -> bool:
     """Whether the cluster makes the object again: something else owns it, or a controller writes it."""
     metadata = value.get("metadata") or {}
-    name, resource = metadata.get("name"), resource.partition(".")[0]
+    name = metadata.get("name")
     if any(_makes_again(owner, resource) for owner in metadata.get("ownerReferences") or ()):
         return True
-    if (value.get("kind"), name) == ("ServiceAccount", "default"):
+    if (_built_in_kind(value), name) == ("ServiceAccount", "default"):
         own = for_apply(value)  # it may have secrets for images, which nobody makes again
         return {*own, *own["metadata"]} <= {"apiVersion", "kind", "metadata", "name", "namespace"}
     if value.get("type") == _OF_ACCOUNT:
@@ -109,17 +112,20 @@ def is_made_again(resource: str, value: Mapping[str, Json]) -> bool:
 
 
 def _makes_again(owner: Mapping[str, Json], resource: str) -> bool:
-    group = str(owner.get("apiVersion", "")).rpartition("/")[0]
-    is_built_in = "." not in group or group.endswith(".k8s.io")
-    return bool(owner.get("controller")) and (is_built_in or resource not in _KEPT)
+    return bool(owner.get("controller")) and (resource not in _KEPT or _built_in_kind(owner) == "Pod")
+
+
+def _built_in_kind(value: Mapping[str, Json]) -> str:
+    """Its kind; empty in a group with a dot, as all custom ones have: their kinds may have the same names."""
+    return "" if "." in str(value.get("apiVersion", "")) else str(value.get("kind", ""))
 
 
 def has_ended(value: Mapping[str, Json]) -> bool:
     """Whether this is a Job or a Pod that has run to its end. Made again, it would run once more."""
     status = value.get("status") or {}
-    ends = [it for it in status.get("conditions") or () if it.get("type") in ("Complete", "Failed")]
-    match value.get("kind"):
+    match _built_in_kind(value):
         case "Job":
+            ends = [it for it in status.get("conditions") or () if it.get("type") in ("Complete", "Failed")]
             return any(it.get("status") == "True" for it in ends)
         case "Pod":
             return status.get("phase") in ("Succeeded", "Failed")
@@ -128,7 +134,9 @@ def has_ended(value: Mapping[str, Json]) -> bool:
 
 def services_with_selector(values: Iterable[Mapping[str, Json]]) -> frozenset[tuple[str, str]]:
     """Namespace and name of each Service among these objects for which the cluster writes the Endpoints."""
-    found = (it["metadata"] for it in values if it.get("kind") == "Service" and (it.get("spec") or {}).get("selector"))
+    found = (
+        it["metadata"] for it in values if _built_in_kind(it) == "Service" and (it.get("spec") or {}).get("selector")
+    )
     return frozenset((it.get("namespace"), it.get("name")) for it in found)
 
 
@@ -152,8 +160,10 @@ def for_apply(value: Mapping[str, Json]) -> dict[str, Json]:
     else:
         metadata.pop("annotations", None)
     found = {key: part for key, part in value.items() if key != "status"} | {"metadata": metadata}
+    if not _built_in_kind(value):
+        return found
     spec = dict(found.get("spec") or {})
-    match value.get("kind"):
+    match value["kind"]:
         case "Service" if spec.get("clusterIP") != "None":
             spec = _without(spec, "clusterIP", "clusterIPs")
         case "Pod":
@@ -161,9 +171,7 @@ def for_apply(value: Mapping[str, Json]) -> dict[str, Json]:
         case "Namespace":
             spec = {}
         case "Job" if not spec.get("manualSelector"):
-            labels = (spec["template"].get("metadata") or {}).get("labels") or {}
-            own = {name: text for name, text in labels.items() if not name.endswith(("controller-uid", "job-name"))}
-            spec = _without(spec, "selector") | {"template": {**spec["template"], "metadata": {"labels": own}}}
+            spec = _without(spec, "selector") | {"template": _own_template(spec["template"])}
         case "PersistentVolume" if spec.get("claimRef"):
             spec["claimRef"] = _without(spec["claimRef"], "uid", "resourceVersion")
         case "ServiceAccount":
@@ -171,6 +179,14 @@ def for_apply(value: Mapping[str, Json]) -> dict[str, Json]:
         case "Secret" if value.get("type") == _OF_ACCOUNT:
             found = _without(found, "data")  # the cluster writes a new token
     return found | {"spec": spec} if spec else _without(found, "spec")
+
+
+def _own_template(template: Mapping[str, Json]) -> dict[str, Json]:
+    """A Job's template without the labels that name the old Job."""
+    metadata = _without(template.get("metadata") or {}, "creationTimestamp")
+    labels = metadata.get("labels") or {}
+    own = {name: text for name, text in labels.items() if not name.endswith(("controller-uid", "job-name"))}
+    return {**template, "metadata": metadata | {"labels": own}}
 
 
 def _own_pod(spec: Mapping[str, Json]) -> dict[str, Json]:
@@ -199,11 +215,11 @@ def _without(mapping: Mapping[str, Json], *names: str) -> dict[str, Json]:
 
 
 def masked(value: Mapping[str, Json]) -> dict[str, Json]:
-    """Return the object without the values of a Secret."""
+    """Return the object without the values of a Secret. kubectl and other tools repeat them in annotations."""
     if value.get("kind") != "Secret":
         return dict(value)
     data = {part: dict.fromkeys(value[part], MASKED) for part in ("data", "stringData") if value.get(part)}
     metadata = dict(value.get("metadata") or {})
-    if LAST_APPLIED in (metadata.get("annotations") or {}):
-        metadata["annotations"] = metadata["annotations"] | {LAST_APPLIED: MASKED}
+    if annotations := metadata.get("annotations"):
+        metadata["annotations"] = {name: text if name == _ACCOUNT else MASKED for name, text in annotations.items()}
     return {**value, **data, "metadata": metadata}

@@ -50,6 +50,7 @@ class Fate(StrEnum):
 
 
 WRITTEN = (Fate.CREATE, Fate.REPLACE, Fate.RECONNECT)
+DELETED = "it is being deleted"
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,8 +77,10 @@ class Recovery:
 
 
 def in_order(items: Iterable[Item]) -> tuple[Item, ...]:
-    """The items in the order in which they are written."""
-    return tuple(sorted(items, key=lambda it: (_RANKS.get(it.key.resource.partition(".")[0], _RANKS["*"]), it.key)))
+    """The items in the order in which they are written, one for each object. A volume may be wanted itself and by its
+    claim: then it must be reconnected."""
+    each = {it.key: it for it in sorted(items, key=lambda it: it.fate is Fate.RECONNECT)}.values()
+    return tuple(sorted(each, key=lambda it: (_RANKS.get(it.key.resource.partition(".")[0], _RANKS["*"]), it.key)))
 
 
 def parents(keys: Iterable[ObjectKey]) -> frozenset[ObjectKey]:
@@ -106,7 +109,7 @@ def decide(key: ObjectKey, value: Mapping[str, Json], live: Answer, *, replaces:
 def _compare(key: ObjectKey, wanted: Mapping[str, Json], live: Mapping[str, Json], *, replaces: bool) -> Item:
     metadata = live["metadata"]
     if metadata.get("deletionTimestamp"):
-        return Item(key, Fate.IN_THE_WAY, "it is being deleted")
+        return Item(key, Fate.IN_THE_WAY, DELETED)
     changed = tuple(it.path for it in differences(wanted, for_apply(live)))
     if not changed:
         return Item(key, Fate.SAME)
@@ -162,6 +165,8 @@ def reconnect(claim: Item, live: Answer, stored: Mapping[str, Json] | None, *, e
     """
     name = volume_of(claim)
     key = ObjectKey(VOLUMES, "", name)
+    if not live.is_good and live.status != 404:
+        return (Item(claim.key, Fate.IN_THE_WAY, f"cannot ask for its volume {name}: {live.message}"),)
     if live.is_good and not live.body["metadata"].get("deletionTimestamp"):
         owner = (live.body.get("spec") or {}).get("claimRef") or {}
         if owner and (owner.get("namespace"), owner.get("name")) != (claim.key.namespace, claim.key.name):

@@ -137,8 +137,39 @@ def test_a_pod_gets_another_node_and_token() -> None:
 
 def test_secrets_are_masked_everywhere_in_the_object() -> None:
     secret = made("Secret", data={"password": "c2VjcmV0"})
-    secret["metadata"]["annotations"] = {"kubectl.kubernetes.io/last-applied-configuration": "c2VjcmV0", "a": "b"}
+    secret["metadata"]["annotations"] = {
+        "kubectl.kubernetes.io/last-applied-configuration": "c2VjcmV0",
+        "kapp.k14s.io/original": "c2VjcmV0",
+    }
     found = masked(secret)
     assert "c2VjcmV0" not in str(found)
     assert found["data"] == {"password": MASKED}
-    assert found["metadata"]["annotations"]["a"] == "b"
+    assert found["metadata"]["annotations"].keys() == secret["metadata"]["annotations"].keys()
+
+
+def test_a_name_that_several_groups_have() -> None:
+    known = ("clusters.a.io", "clusters.b.io", "jobs", "jobs.a.io")
+    assert [resource_named(it, known) for it in ("cluster.b.io", "job", "jobs.batch")] == [known[1], "jobs", "jobs"]
+    with pytest.raises(UsageError, match=r"clusters\.a\.io or clusters\.b\.io"):
+        resource_named("clusters", known)
+
+
+@pytest.mark.parametrize("kind", ["Job", "Namespace", "Pod", "Service", "Lease"])
+@pytest.mark.parametrize("spec", [{"nodeName": "a", "clusterIP": "b"}, {}, ["a"]])
+def test_a_custom_kind_may_have_any_name(kind: str, spec: object) -> None:
+    value = made(kind, apiVersion="example.com/v1", spec=spec, status="done")
+    assert for_apply(value)["spec"] == spec
+    assert not (has_ended(value) or is_made_again(f"{kind.lower()}s.example.com", value))
+    assert not services_with_selector([value])
+
+
+@pytest.mark.parametrize(("version", "kind", "again"), [("apps/v1", "StatefulSet", False), ("v1", "Pod", True)])
+def test_a_stateful_set_would_make_an_empty_disk(version: str, kind: str, again: bool) -> None:
+    claim = made("PersistentVolumeClaim")
+    claim["metadata"]["ownerReferences"] = [{"apiVersion": version, "kind": kind, "controller": True}]
+    assert is_made_again("persistentvolumeclaims", claim) is again
+
+
+def test_the_pods_of_a_job_keep_their_annotations() -> None:
+    spec = {"template": {"metadata": {"annotations": {"sidecar.istio.io/inject": "false"}, "labels": {}}}}
+    assert for_apply(made("Job", spec=spec))["spec"] == spec

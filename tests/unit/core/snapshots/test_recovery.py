@@ -135,6 +135,17 @@ def test_a_volume_that_waits_for_its_old_claim_gets_the_new_one() -> None:
     assert request.body["metadata"] == {"resourceVersion": "7"}, "only if nobody has changed it since"
 
 
+def test_a_volume_that_is_wanted_itself_is_still_reconnected() -> None:
+    first, claim = reconnect(CLAIM, Answer(200, volume(MINE)), None, empty=False)
+    assert in_order((first, claim, Item(first.key, Fate.SAME))) == (first, claim)
+
+
+@pytest.mark.parametrize("status", [403, 429, 500])
+def test_a_volume_that_cannot_be_asked_for_is_not_gone(status: int) -> None:
+    (claim,) = reconnect(CLAIM, Answer(status), volume(MINE), empty=True)
+    assert claim.fate is Fate.IN_THE_WAY
+
+
 def test_a_volume_of_somebody_else_stays_there() -> None:
     (claim,) = reconnect(CLAIM, Answer(200, volume({**MINE, "name": "other"})), None, empty=True)
     assert (claim.value, claim.why) == (CLAIM.value, "its volume pv-1 belongs to shop/other now")
