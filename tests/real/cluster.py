@@ -175,7 +175,7 @@ class Real:
 
     def ready(self, host: str) -> bool:
         """Whether that host's API server answers /readyz with ok."""
-        context = ssl.create_default_context()
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
         context.check_hostname, context.verify_mode = False, ssl.CERT_NONE  # the address says who answers
         try:
             with closing(

@@ -47,7 +47,7 @@ class Log:
 
 def ask(address: str) -> str:
     """What /readyz answers: `ok`, an HTTP status, or the kind of error."""
-    context = ssl.create_default_context()
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)  # the default one loads all authorities: half a core a master
     context.check_hostname, context.verify_mode = False, ssl.CERT_NONE  # the address says who answers
     connection = HTTPSConnection(address, _API_PORT, timeout=PATIENCE_S, context=context)
     try:
