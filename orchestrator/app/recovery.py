@@ -12,8 +12,8 @@ from orchestrator.app import objects
 from orchestrator.core.hosts.api_calls import Answer, Request
 from orchestrator.core.snapshots.objects import are_written_for, has_ended, is_made_again, services_with_selector
 from orchestrator.core.snapshots.recovery import (
+    BEING_DELETED,
     DEFINITIONS,
-    DELETED,
     NAMESPACES,
     VOLUMES,
     WRITTEN,
@@ -118,7 +118,7 @@ class _Planning:
         keys = parents(chosen) - chosen.keys()
         needed = {key: value for key, value in self._stored(NAMESPACES, DEFINITIONS).items() if key in keys}
         found = await self.compare(needed, set())
-        if deleted := [it.key.name for it in found if it.why == DELETED]:
+        if deleted := [it.key.name for it in found if it.why == BEING_DELETED]:
             raise RefusedError(f"still being deleted: {', '.join(deleted)}; wait until it is gone", again())
         return [it for it in found if it.fate is Fate.CREATE]
 

@@ -44,7 +44,7 @@ def peer_address(host: Host, view: MasterView) -> str:
 
 
 def api_addresses(host: Host, view: MasterView) -> tuple[str, ...]:
-    """The addresses at which a host may reach its own API server. Where that does not listen, a balancer may."""
+    """The addresses at which a host may reach its own API server. A balancer may use the port at other ones."""
     return (view.api.address,) if view.api.address else tuple(dict.fromkeys(("127.0.0.1", peer_address(host, view))))
 
 

@@ -50,7 +50,7 @@ _MADE = ("events", "leases", "masterleases", "ranges")
 _OF_API_SERVER = ("services", "endpoints", "endpointslices")
 """How pods find the API server: it writes these itself, as `default/kubernetes`."""
 _KEPT = ("secrets", "persistentvolumeclaims")
-"""Resources that a controller would make again with another password, or another disk. Only a pod's own may end."""
+"""Resources that a controller would make again with another password, or another disk."""
 LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
 _WRITTEN = (
     "control-plane.alpha.kubernetes.io/leader",
@@ -86,7 +86,9 @@ def resource_named(word: str, known: Collection[str]) -> str:
     in_group = sorted(name for name in known if not group or served_as(name).startswith(f"{group}/"))
     for plural in (wanted, f"{wanted}s", f"{wanted}es", f"{wanted.removesuffix('y')}ies"):
         found = [name for name in in_group if name.partition(".")[0] in (plural, SHORT.get(plural))]
-        if len(found := [name for name in found if "." not in name] or found) > 1:
+        built_in = [name for name in found if "." not in name]
+        found = built_in or found
+        if len(found) > 1:
             raise UsageError(f"{word} may mean {' or '.join(found)}: name one of them")
         if found:
             return found[0]
@@ -116,7 +118,7 @@ def _makes_again(owner: Mapping[str, Json], resource: str) -> bool:
 
 
 def _built_in_kind(value: Mapping[str, Json]) -> str:
-    """Its kind; empty in a group with a dot, as all custom ones have: their kinds may have the same names."""
+    """Its kind, or empty if its group has a dot. Every custom group has one, and may have its own `Job`."""
     return "" if "." in str(value.get("apiVersion", "")) else str(value.get("kind", ""))
 
 

@@ -50,7 +50,7 @@ class Fate(StrEnum):
 
 
 WRITTEN = (Fate.CREATE, Fate.REPLACE, Fate.RECONNECT)
-DELETED = "it is being deleted"
+BEING_DELETED = "it is being deleted"
 
 
 @dataclass(frozen=True, slots=True)
@@ -109,7 +109,7 @@ def decide(key: ObjectKey, value: Mapping[str, Json], live: Answer, *, replaces:
 def _compare(key: ObjectKey, wanted: Mapping[str, Json], live: Mapping[str, Json], *, replaces: bool) -> Item:
     metadata = live["metadata"]
     if metadata.get("deletionTimestamp"):
-        return Item(key, Fate.IN_THE_WAY, DELETED)
+        return Item(key, Fate.IN_THE_WAY, BEING_DELETED)
     changed = tuple(it.path for it in differences(wanted, for_apply(live)))
     if not changed:
         return Item(key, Fate.SAME)

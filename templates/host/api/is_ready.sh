@@ -12,7 +12,7 @@ if wants_login && log_in "$private"; then
     code=$?
     case $answer in
     *'"Unauthorized"'*) ;; # that says nothing about the server
-    *) is_misfit "$code" || ready=$(printf %s "$answer" | sed '/^\[+\]/d') ;;
+    *) is_tls_error "$code" || ready=$(printf %s "$answer" | sed '/^\[+\]/d') ;;
     esac
 fi
 if [ "$ready" = ok ] || is_unauthorized; then exit 0; fi

@@ -55,7 +55,7 @@ ask() { # PATH [OPTION...]: its answer
     [ "$code" = 2 ] || return "$code" # 2: it has not asked, see fetch.sh
     curl -q --resolve "$server:$port:$address" "$@"
 }
-is_misfit() { case $1 in 35 | 5[89] | 60 | 77) ;; *) false ;; esac; } # EXIT of `ask`: the certificates do not fit
+is_tls_error() { case $1 in 35 | 5[89] | 60 | 77) ;; *) false ;; esac; } # EXIT of `ask`: the certificates do not fit
 log_in() { # PRIVATE: whether `ask` can be used. The client's key is below that folder until this script ends.
     umask 077
     folder=$1/api.$$

@@ -29,7 +29,7 @@ rows() { # PATH: a list as the table that kubectl shows, without the objects; th
 unasked=$(access)
 if [ -z "$unasked" ]; then
     rows '/api/v1/nodes?includeObject=None' >"$folder/nodes"
-    ! is_misfit $? || unasked="$kubeconfig does not fit the API server's certificate"
+    ! is_tls_error $? || unasked="$kubeconfig does not fit the API server's certificate"
     case $(tail -n 1 "$folder/nodes") in 401 | 403) unasked="the user of $kubeconfig may not list nodes" ;; esac
     ! wants_login || ready=$(ask /readyz)
 fi
