@@ -242,8 +242,19 @@ def compact(member: Member, revision: int) -> None:
     call(member, "kv/compaction", {"revision": revision, "physical": True})
 
 
+def wait_for_cluster_version(member: Member) -> None:
+    """A new cluster writes its version a moment after it has begun to serve. Until then, a snapshot lacks the version,
+    and the raft index grows without a client."""
+    deadline = time.monotonic() + _START_TIMEOUT_S
+    while json.loads(request(member.peer_port, "GET", "/version").body)["etcdcluster"] in ("not_decided", "3.0.0"):
+        if time.monotonic() > deadline:
+            raise RuntimeError(f"etcd {member.name} has no cluster version after {_START_TIMEOUT_S} s")
+        time.sleep(0.02)
+
+
 def save(member: Member, path: Path, tools: Tools = Tools()) -> Path:
     """Save a snapshot with `etcdctl snapshot save`, with its sha256 trailer."""
+    wait_for_cluster_version(member)
     argv = [str(tools.etcdctl), f"--endpoints={member.client_url}", "snapshot", "save", str(path)]
     subprocess.run(argv, check=True, capture_output=True, env={**os.environ, "ETCDCTL_API": "3"})
     return path

@@ -164,9 +164,9 @@ def test_members_version_alarms_and_index_are_read(tmp_path: Path) -> None:
     (member,) = snapshots.members("etcd0")
     with snapshots.running(member, tmp_path / "data"):
         with_an_alarm(member)
+        path = snapshots.save(member, tmp_path / "snapshot.db")
         status = call(member, "maintenance/status", {})
         (said,) = parse_members(snapshots.request(member.peer_port, "GET", "/members").body)
-        path = snapshots.save(member, tmp_path / "snapshot.db")
     facts = read_snapshot(memoryview(path.read_bytes())).facts
     assert facts.members == (SnapshotMember(id=said.id, name="etcd0", peer_urls=said.peer_urls),)
     assert facts.cluster_version == "3.5.0"

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import time
 from collections.abc import Iterator
 from functools import cache
 from itertools import product
@@ -14,7 +13,7 @@ import pytest
 from orchestrator.adapters.snapshot_file import open_snapshot
 from orchestrator.etcd import versions
 from orchestrator.etcd.ids import predict_ids
-from orchestrator.etcd.members import parse_hash_kv, parse_members, parse_versions
+from orchestrator.etcd.members import parse_hash_kv, parse_members
 from orchestrator.etcd.snapshot import SnapshotFacts
 from tests import snapshots
 from tests.snapshots import VERSIONS, EtcdEndedError, Member, put, request, tools_of
@@ -61,7 +60,7 @@ class Saved:
                 put(member, f"/registry/pods/{number % 20}", b"x" * number)
             snapshots.delete(member, "/registry/pods/3")
             if downgrade_to:
-                _until_version_is_decided(member)
+                snapshots.wait_for_cluster_version(member)
                 # etcd 3.5 answers that this timed out, although it is done
                 request(
                     member.client_port,
@@ -70,12 +69,6 @@ class Saved:
                     {"action": "ENABLE", "version": downgrade_to},
                 )
             return snapshots.save(member, folder / "snapshot.db", tools)
-
-
-def _until_version_is_decided(member: Member) -> None:
-    """Before that there is nothing to go down from. It takes a moment."""
-    while parse_versions(request(member.client_port, "GET", "/version").body).cluster in ("not_decided", "3.0.0"):
-        time.sleep(0.05)
 
 
 @pytest.fixture(scope="module")
