@@ -78,7 +78,7 @@ masters:
 
 workers:
   settings:
-    sudo: password         # asked for once, before anything changes
+    sudo: password         # asked for once, for all hosts that have this line
   hosts:
     worker-1: {address: 10.20.0.21}
     worker-2: {address: "fd00:20::22"}

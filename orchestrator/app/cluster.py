@@ -9,7 +9,8 @@ from dataclasses import dataclass, field, replace
 from orchestrator.adapters.clock import SystemClock
 from orchestrator.adapters.ssh.fleet import Fleet
 from orchestrator.adapters.templates import read_templates
-from orchestrator.app.terminal import stop_on_signals, sudo_password
+from orchestrator.app.sudo import SudoPasswords
+from orchestrator.app.terminal import stop_on_signals
 from orchestrator.core.hosts.distro import Distro
 from orchestrator.core.inventory.inventory import Inventory, Role
 from orchestrator.core.model.call import Script
@@ -98,7 +99,7 @@ async def open_cluster(
     names = [host.name for host in inventory.hosts if host.role not in later]
     stop = Stop()
     with stop_on_signals(stop):
-        async with Fleet(inventory, templates, sudo_password(inventory)) as fleet:
+        async with Fleet(inventory, templates, SudoPasswords(inventory).of) as fleet:
             reporter.note(f"connecting to {count(len(names), 'host')}")
             yield Cluster(
                 inventory=inventory,

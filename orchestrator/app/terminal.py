@@ -3,16 +3,14 @@
 from __future__ import annotations
 
 import asyncio
-import getpass
-import os
 import signal
 import sys
-from collections.abc import Callable
+import termios
+import tty
+from contextlib import suppress
 from pathlib import Path
 
-from orchestrator.core.inventory.inventory import Host, Inventory
 from orchestrator.engine.stop import Stop
-from orchestrator.errors import LoginError, program
 
 _last_signal = 0
 
@@ -54,40 +52,36 @@ class stop_on_signals:  # noqa: N801 - used as a statement
         )
 
 
-def sudo_password(inventory: Inventory) -> Callable[[str], str]:
-    """Ask on the terminal, or read the file that ORCHESTRATOR_SUDO_PASSWORD_FILE names; one answer for all hosts."""
-    known: list[str] = []
-
-    def ask(host: str) -> str:
-        if not known:
-            known.append(_read_password(inventory.host(host)))
-        return known[0]
-
-    return ask
-
-
-def _read_password(host: Host) -> str:
-    if name := os.environ.get("ORCHESTRATOR_SUDO_PASSWORD_FILE"):
-        path = Path(name)
-        try:
-            mode, password = path.stat().st_mode, path.read_text(encoding="utf-8").rstrip("\n")
-        except (OSError, UnicodeDecodeError) as error:
-            why = error.strerror if isinstance(error, OSError) else "it is not text"
-            raise LoginError(f"cannot read the sudo password from {path}: {why}") from error
-        if mode & 0o077:
-            raise LoginError(f"{path} is readable by other users", program("chmod", "600", str(path)))
-        return password
-    if not sys.stdin.isatty():
-        raise LoginError(
-            f"{host.name}: sudo needs a password, but there is no terminal to ask on; "
-            "set ORCHESTRATOR_SUDO_PASSWORD_FILE to a file that only you can read"
-        )
-    return getpass.getpass(f"sudo password for {host.user or getpass.getuser()} on {host.name}: ")
-
-
 async def ask(question: str) -> str:
     """Read one typed line, without the blanks around it. Connections stay alive meanwhile, and a signal ends it."""
     print(f"\n{question}", end="", file=sys.stderr, flush=True)
+    return (await _typed_line()).strip()
+
+
+async def ask_secret(question: str) -> str | None:
+    """Read one line that the terminal does not show; None after Ctrl-D. A signal could not end `getpass`."""
+    before = termios.tcgetattr(sys.stdin)
+    hidden = before.copy()
+    hidden[tty.LFLAG] = before[tty.LFLAG] & ~termios.ECHO | termios.ECHONL
+    termios.tcsetattr(sys.stdin, termios.TCSAFLUSH, hidden)  # drops what was typed ahead: it answers no question
+    try:
+        _show_on_terminal(question)
+        line = await _typed_line()
+    finally:
+        with suppress(termios.error):  # the terminal is gone
+            termios.tcsetattr(sys.stdin, termios.TCSAFLUSH, before)
+    return line.removesuffix("\n") if line else None
+
+
+def _show_on_terminal(text: str) -> None:
+    """Standard error may go to a file."""
+    try:
+        Path("/dev/tty").write_text(text, encoding="utf-8")
+    except OSError:
+        print(text, end="", file=sys.stderr, flush=True)
+
+
+async def _typed_line() -> str:
     loop = asyncio.get_running_loop()
     typed: asyncio.Future[str] = loop.create_future()
 
@@ -97,6 +91,6 @@ async def ask(question: str) -> str:
 
     loop.add_reader(sys.stdin, read)
     try:
-        return (await typed).strip()
+        return await typed
     finally:
         loop.remove_reader(sys.stdin)

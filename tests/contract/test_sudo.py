@@ -49,7 +49,7 @@ async def login(
     """Log in; yield the result and the hosts for which a password was asked."""
     asked: list[str] = []
 
-    def ask(name: str) -> str:
+    async def ask(name: str) -> str:
         asked.append(name)
         return password or ""
 

@@ -30,8 +30,9 @@ name of its schema: `orchestrator schema status` prints the JSON Schema of what 
 prints. `format` grows only if a key is renamed or changes its meaning. The files that `plan -o` and
 `backup` write have the schemas `saved-plan` and `backup-facts`.
 
-If sudo needs a password, the program asks once, or reads the file that
-`ORCHESTRATOR_SUDO_PASSWORD_FILE` names.
+If sudo needs a password, the program asks for each host; Enter repeats the last one. For all hosts
+with `sudo: password` in the inventory it asks once. In a script, `ORCHESTRATOR_SUDO_PASSWORD_FILE`
+names one file for all hosts, or a folder with a file for each host, named as in the inventory.
 """
 
 

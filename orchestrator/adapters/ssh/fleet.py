@@ -6,7 +6,7 @@ An act survives its connection, so a broken connection is reopened and the act j
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from types import TracebackType
 from typing import Self
 
@@ -40,7 +40,7 @@ class Fleet:
         self,
         inventory: Inventory,
         texts: Mapping[str, str],
-        sudo_password: Callable[[str], str] | None,
+        sudo_password: Callable[[str], Awaitable[str]] | None,
         *,
         patience: Patience | None = None,
     ) -> None:
@@ -134,7 +134,7 @@ class Fleet:
             return None
 
         async def password() -> str:
-            async with self._asking:  # one prompt at a time; in a thread, so that keep-alives continue
-                return await asyncio.to_thread(ask, host)
+            async with self._asking:  # one prompt at a time
+                return await ask(host)
 
         return password

@@ -29,7 +29,8 @@ from orchestrator.core.inventory.values import (
 
 
 class Sudo(StrEnum):
-    """How to become root. auto: root needs nothing; other users try `sudo -n`, then a password."""
+    """How to become root. auto: root needs nothing; other users try `sudo -n`, then the host's own password.
+    password: the same, but all such hosts share one password."""
 
     AUTO = "auto"
     NEVER = "never"
@@ -115,7 +116,7 @@ class Settings(_Model):
         None, description="Private key file on the laptop, relative to this file. Keys of the ssh-agent are tried too."
     )
     jump: Jump = Field(None, description="Name of the bastion to connect through, or none.")
-    sudo: Sudo = Field(Sudo.AUTO, description="How to become root: auto, never or password.")
+    sudo: Sudo = Field(Sudo.AUTO, description="How to become root. Hosts with `password` share one password.")
     host_key: tuple[HostKey, ...] = Field(
         (), description="The only host keys to accept: SHA256 fingerprints or public key lines."
     )

@@ -1,0 +1,65 @@
+"""The passwords for sudo. Any host can say that it needs one, so the operator decides which host gets which."""
+
+from __future__ import annotations
+
+import getpass
+import os
+import sys
+from pathlib import Path
+
+from orchestrator.app.terminal import ask_secret
+from orchestrator.core.inventory.declared import Sudo
+from orchestrator.core.inventory.inventory import Host, Inventory
+from orchestrator.errors import LoginError, program
+
+FILE = "ORCHESTRATOR_SUDO_PASSWORD_FILE"
+"""Names one file for all hosts, or a folder with a file for each host."""
+
+
+class SudoPasswords:
+    """Asks on the terminal for each host. Hosts with `sudo: password` and the same user share one answer."""
+
+    def __init__(self, inventory: Inventory) -> None:
+        self._inventory = inventory
+        self._shared: dict[str, str] = {}  # by user
+        self._last = ""
+
+    async def of(self, name: str) -> str:
+        """Return the password for this host. Raises LoginError."""
+        if place := os.environ.get(FILE):
+            return _read(Path(place), name)
+        host = self._inventory.host(name)
+        if host.sudo is not Sudo.PASSWORD:
+            return await self._ask(host)
+        if _user(host) not in self._shared:
+            self._shared[_user(host)] = await self._ask(host)
+        return self._shared[_user(host)]
+
+    async def _ask(self, host: Host) -> str:
+        if not sys.stdin.isatty():
+            raise LoginError(
+                f"{host.name}: sudo needs a password, but there is no terminal to ask on; "
+                f"set {FILE} to a file that only you can read"
+            )
+        again = " (Enter: the same again)" if self._last else ""
+        typed = await ask_secret(f"sudo password for {_user(host)} on {host.name}{again}: ")
+        if typed is None:
+            raise LoginError(f"{host.name}: sudo needs a password, but none was typed")
+        self._last = typed or self._last
+        return self._last
+
+
+def _user(host: Host) -> str:
+    return host.user or getpass.getuser()
+
+
+def _read(place: Path, host: str) -> str:
+    path = place / host if place.is_dir() else place
+    try:
+        mode, password = path.stat().st_mode, path.read_text(encoding="utf-8").rstrip("\n")
+    except (OSError, UnicodeDecodeError) as error:
+        why = error.strerror if isinstance(error, OSError) else "it is not text"
+        raise LoginError(f"cannot read the sudo password from {path}: {why}") from error
+    if mode & 0o077:
+        raise LoginError(f"{path} is readable by other users", program("chmod", "600", str(path)))
+    return password
