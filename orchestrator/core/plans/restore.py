@@ -225,13 +225,14 @@ class Restore:
     def _proof(self, master: Master, client_url: str) -> Script:
         etcd = master.etcd
         values = peer_values(etcd) | client_values(etcd)
+        is_pod = self.distro.admit(master.host, master.view, self.run) is not None
         where = {
             "state": master.state,
             "run": self.run,
             "data": etcd.data,
             "member": etcd.member_path,
             "revision": str(self.strategy.expected.revision),
-            "starts": folder_of(master, self.run, StepName.START_SERVICES),
+            "starts": folder_of(master, self.run, StepName.START_ADMIT if is_pod else StepName.START_SERVICES),
             "client_url": client_url,
         }
         return look("start/is_restored.sh", values | where | ({"wal": etcd.wal_dir} if etcd.wal_dir else {}))

@@ -6,7 +6,10 @@
 {% include "host/lib/readyz.sh" %}
 {% include "host/lib/api_client.sh" %}
 {% include "host/lib/last_words.sh" %}
-find_api "$port" "$@"
+# Once it is started, wait here: over a slow line, the next look would come a round trip late.
+give_up=0
+[ ! -e "$starts" ] || give_up=$(($(date +%s) + 3))
+until find_api "$port" "$@"; [ "$ready" = ok ] || wants_login || [ "$(date +%s)" -ge "$give_up" ]; do sleep 0.2; done
 if wants_login && log_in "$private"; then
     answer=$(ask /readyz)
     code=$?

@@ -5,4 +5,7 @@ list=$state/$run/staged
 [ -e "$list" ] || { echo "nothing is restored yet"; exit 1; }
 [ "$(list_restored "$staged/member" "$staged_wal" 2>/dev/null)" = "$(cat "$list")" ] ||
     { echo "$staged has changed since it was restored"; exit 1; }
-{% include "host/lib/same_file.sh" %}
+(
+    {% include "host/lib/same_file.sh" %}
+) || exit 1
+cat "$staged/member/snap/db" >/dev/null # etcd reads all of it when it starts: then from memory, not in the outage

@@ -2,7 +2,7 @@
 # values: state run data member [wal] revision starts
 # values: [client_url] [client_address] peer_url peer_address peer_ca peer_cert peer_key client_ca client_cert client_key
 #   wal          a log in a folder of its own
-#   starts       the folder of the step that starts the services
+#   starts       the folder of the step that starts the member
 #   client_url   empty if the health is not asked for: the first members to come up have no quorum yet
 {% include "host/lib/facts.sh" %}
 {% include "host/lib/hashkv.sh" %}

@@ -131,6 +131,13 @@ def test_pods_go_together_and_come_back_tier_by_tier() -> None:
     assert down == ended, "kubelet ends the containers before it is stopped"
 
 
+def test_no_look_waits_for_etcd_while_its_manifest_is_away() -> None:
+    """After a pause each master is asked before its turn, and that is outage."""
+    (start,) = (phase for phase in planned().phases() if phase.name is PhaseName.START)
+    calls = [look.call for step in start.steps if step.done_if for look in step.done_if.looks]
+    assert {Path(str(call.values["starts"])).name for call in calls if isinstance(call, Script)} == {"start.admit"}
+
+
 @pytest.mark.parametrize(("checks_peers", "order"), [(True, Order.STAGGERED), (False, Order.PARALLEL)])
 def test_members_start_one_after_the_other_if_one_checks_its_peers(checks_peers: bool, order: Order) -> None:
     assert {phase.name: phase.order for phase in planned(checks_peers=checks_peers).phases()}[PhaseName.START] is order

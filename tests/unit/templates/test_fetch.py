@@ -263,6 +263,17 @@ def test_api_server_that_is_not_ready_names_the_checks_that_fail(asking: FakeHos
     assert (ended.returncode, ended.stdout) == (1, f"the API server on port {port} is not ready: {why}")
 
 
+def test_look_waits_for_an_api_server_that_was_started(asking: FakeHost, server: Server) -> None:
+    answers = iter((NotReady.do_GET,))
+
+    class ReadySoon(NotReady):
+        def do_GET(self) -> None:
+            next(answers, Echo.do_GET)(self)
+
+    with https_server(ReadySoon, server.pki / "peer.crt", server.pki / "ca.crt") as port:
+        assert asking.look("api/is_ready.sh", port=port, starts=asking.root, addresses=("127.0.0.1",)).returncode == 0
+
+
 def test_silence_has_one_exit_code(asking: FakeHost, server: Server) -> None:
     """By that code a safety snapshot does not wait 25 minutes for a member without a quorum."""
     script = f'{read_templates()["host/lib/fetch.sh"]}\nfetch_s=1\nfetch GET "$@"'
