@@ -14,7 +14,7 @@ from orchestrator.app.terminal import stop_on_signals
 from orchestrator.core.hosts.distro import Distro
 from orchestrator.core.inventory.inventory import Inventory, Role
 from orchestrator.core.model.call import Script
-from orchestrator.core.model.outcome import Command, Output
+from orchestrator.core.model.outcome import Command, Failure, Output
 from orchestrator.core.scripts import Scripts
 from orchestrator.core.text import count
 from orchestrator.core.transfer.relay import Relay
@@ -23,6 +23,8 @@ from orchestrator.engine.observe import Seen, observe, refuse_silent
 from orchestrator.engine.stop import Stop
 from orchestrator.errors import RefusedError
 from orchestrator.ports import Carrier, Remote, Reporter
+
+_NOT_ASKED = Output(None, failure=Failure.UNREACHABLE, detail="not asked, because of --late")
 
 
 @dataclass(slots=True)
@@ -76,10 +78,6 @@ class Cluster:
         """The same cluster and connections, without these masters."""
         return replace(self, inventory=self.inventory.leave_out(names))
 
-    def without_late(self, names: Collection[str]) -> Cluster:
-        """The same cluster, which does not wait for these masters. Raises UsageError if one is not a master."""
-        return replace(self, late=frozenset(self.inventory.master(name).name for name in names))
-
     def refuse_silent_masters(self) -> None:
         """Raises UnreachableError or LoginError if there is no connection to a master."""
         masters = {host.name for host in self.inventory.stopped if host.name not in self.late}
@@ -88,15 +86,19 @@ class Cluster:
 
 @asynccontextmanager
 async def open_cluster(
-    inventory: Inventory, reporter: Reporter, *, workers_later: bool = False
+    inventory: Inventory, reporter: Reporter, *, workers_later: bool = False, late: Collection[str] = ()
 ) -> AsyncIterator[Cluster]:
-    """Logs in to every master and worker at once. Raises RefusedError."""
+    """Logs in to every master and worker at once, but not to ``late`` masters: waiting for them would be outage.
+
+    Raises RefusedError, or UsageError if a late host is not a master.
+    """
+    unasked = {inventory.master(name).name: _NOT_ASKED for name in late}
     distro = DISTROS.get(inventory.distribution)
     if distro is None:
         raise RefusedError(f"unknown distribution {inventory.distribution} (expected one of {', '.join(DISTROS)})")
     templates = read_templates()
     later = {Role.BASTION, Role.WORKER} if workers_later else {Role.BASTION}
-    names = [host.name for host in inventory.hosts if host.role not in later]
+    names = [host.name for host in inventory.hosts if host.role not in later and host.name not in unasked]
     stop = Stop()
     with stop_on_signals(stop):
         async with Fleet(inventory, templates, SudoPasswords(inventory).of) as fleet:
@@ -105,7 +107,7 @@ async def open_cluster(
                 inventory=inventory,
                 distro=distro,
                 scripts=Scripts(templates),
-                opened=await fleet.open(names),
+                opened={**await fleet.open(names), **unasked},
                 clock=SystemClock(),
                 reporter=reporter,
                 stop=stop,
@@ -113,5 +115,6 @@ async def open_cluster(
                 public_key=fleet.public_key,
                 ssh_port=fleet.port,
                 carrier=fleet.carrier,
+                late=frozenset(unasked),
                 log_in=fleet.open,
             )

@@ -27,12 +27,13 @@ from orchestrator.core.plans.agreed import (
     likely_plan,
     open_runs,
 )
+from orchestrator.core.runs.late import has_begun_to_start, offering_late
 from orchestrator.core.runs.markers import number, parse_acts, parse_attempts, parse_hold, parse_run
 from orchestrator.core.runs.timeline import Event, in_time, marker_events
 from orchestrator.core.text import listed
 from orchestrator.distros.common import parse_claim
 from orchestrator.engine.observe import refuse_silent
-from orchestrator.errors import HaltedError, LockedError, UsageError, ours
+from orchestrator.errors import HaltedError, LockedError, UnreachableError, UsageError, ours
 
 _MOST_AHEAD = 1000
 """Attempts that a master may know and most others not: those that died while they settled the masters."""
@@ -102,8 +103,13 @@ async def know_run(cluster: Cluster, run: str | None) -> Known:
         refuse_foreign(cluster, plan)
     await refuse_not_lost(cluster, [host.name for host in plan.inventory.left_out if host.name not in before])
     cluster = cluster.leave_out([host.name for host in plan.inventory.left_out])
-    cluster.refuse_silent_masters()
-    return Known(cluster, replace(state, records=credible(plan, state.records)), plan, is_ours)
+    state = replace(state, records=credible(plan, state.records))
+    try:
+        cluster.refuse_silent_masters()
+    except UnreachableError as error:
+        silent = {host.name for host in cluster.inventory.stopped} - cluster.remotes.keys()
+        raise offering_late(error, plan, silent if has_begun_to_start(plan, state.records) else ()) from None
+    return Known(cluster, state, plan, is_ours)
 
 
 def known_plans(plan: Plan) -> set[str]:

@@ -18,7 +18,7 @@ LOOK_EVERY_S = 10.0
 
 async def await_silence(cluster: Cluster, known: Known) -> Known:
     """Return the run as it is once nobody holds it. Raises LockedError if the holder is heard, or ends the run."""
-    state, silent_s = known.state, 0
+    state, silent_s = known.state, -math.inf  # a host whose clock was set back counts from below 0
     while claim := heard(state.claims.values()):
         assert claim.silent_s is not None
         if is_abandoned(run_folder(cluster.inventory.cluster, state.run), state.newest_name):

@@ -35,12 +35,12 @@ def resume(
     from orchestrator.app import running
 
     async def work() -> None:
-        opening = opened(inventory, quiet=quiet, without=without, confirm=confirm)
+        opening = opened(inventory, quiet=quiet, without=without, confirm=confirm, late=late)
         async with with_any_snapshot(snapshot, opening) as (cluster, found):
             await confirm_destroyed(cluster, cluster.inventory.left_out, destroyed)
             path = found.path if found else None
             ended = await running.resume(
-                cluster.without_late(late or ()),
+                cluster,
                 run,
                 snapshot=path,
                 answers=options.answers(volumes_done),

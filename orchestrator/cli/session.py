@@ -29,6 +29,7 @@ async def opened(
     confirm: str | None = None,
     master: str = "",
     workers_later: bool = False,
+    late: Collection[str] | None = None,
 ) -> AsyncIterator[Cluster]:
     """The cluster, with a reporter, while the connections are open. What the laptop alone can refuse is refused before
     the first login: a host that the inventory does not have, a ``master`` that is not one, a ``confirm`` that is not
@@ -44,7 +45,7 @@ async def opened(
     if master:
         inventory.master(master)
     with make_reporter(quiet=quiet) as reporter:
-        async with open_cluster(inventory, reporter, workers_later=workers_later) as cluster:
+        async with open_cluster(inventory, reporter, workers_later=workers_later, late=late or ()) as cluster:
             yield cluster
 
 

@@ -68,6 +68,12 @@ STAGGER_S = 20.0
 LATE_S = 5.0
 """How long a master may stay silent while all are started, before the others go on: a busy one answers sooner."""
 
+LATE_POLL_S = 1.0
+"""Between two questions whether a master still answers, if the others would go on without it: they may wait so long."""
+
+OVERDUE_S = 60.0
+"""How much longer than a quorum of members one may take to come up. All open the same database."""
+
 WORKER_POLL_S = 2.0
 """A worker takes a minute to come back, and each question goes to it and to every master."""
 

@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from orchestrator.core.model.outcome import Answer, Ended, Verdict
 from orchestrator.core.model.plan import Order, Pause, Phase, Plan, Probe, Push, Step
 from orchestrator.core.model.step_name import PhaseName, StepName
-from orchestrator.core.runs.late import ask_others, next_phase, without_late
+from orchestrator.core.runs.late import STARTING, ask_others, next_phase, offering_late, without_late
 from orchestrator.core.runs.progress import (
     batches,
     by_host,
@@ -71,7 +71,7 @@ class Coordinator:
     def __post_init__(self) -> None:
         self._looks = Looks(self.plan, self.remotes, self.clock, self.stop)
         self._fence = Fence(self.plan, self.attempt, self.remotes)
-        self._late = Late(self.plan, self.attempt, self.remotes, self.reporter, self.late)
+        self._late = Late(self.plan, self.attempt, self.remotes, self.reporter, self.clock, self.late)
         self._acting = Acting(
             plan=self.plan,
             attempt=self.attempt,
@@ -111,6 +111,8 @@ class Coordinator:
             self.remotes[host].get_ready()
         await self._late.record()
         for phase in self.plan.phases[next_phase(self.plan, records) :]:
+            if self._runner.time_has_passed:
+                await self._late.before(phase.name)
             await self._phase(without_late(phase, self._late.hosts))
         self._late.refuse_end()
         return self.result
@@ -154,8 +156,9 @@ class Coordinator:
         self._check_stop()
         if phase.barrier:
             await self._barrier(phase, phase.barrier)
-        if phase.name in (PhaseName.START, PhaseName.API):
+        if phase.name in STARTING:
             self.result.up_at_s = self.clock.monotonic()
+            await self._late.record()
 
     async def _steps(self, phase: Phase) -> None:
         ends: list[StepEnd] = []
@@ -170,16 +173,17 @@ class Coordinator:
         if failed and phase.name is PhaseName.CLAIM:
             await self._give_back([end.step.host for end in ends if end.ok])
         if failed:
-            raise failure_of(phase.name, failed, self.plan.run)
+            has_begun = any(end.ok for end in ends)
+            hosts = [end.step.host for end in failed if has_begun and end.outcome]
+            raise self._offering_late(failure_of(phase.name, failed, self.plan.run), phase, hosts)
 
     async def _chain(self, steps: Sequence[Step], phase: Phase) -> Sequence[StepEnd]:
-        """The ends of a host's steps; none if the run goes on without that host."""
-        hosts = {step.host for step in steps}
-        if not hosts.isdisjoint(self._late.hosts):
-            return ()
-        ends = await self._late.outwait(phase.name, hosts, self._runner.chain(steps, phase)) or ()
-        has_gone = ends and not ends[-1].ok and await self._late.is_left(phase.name, hosts)
-        return () if has_gone else ends
+        return await self._late.chain(phase.name, steps, lambda: self._runner.chain(steps, phase))
+
+    def _offering_late(self, error: OrchestratorError, phase: Phase, hosts: Sequence[str]) -> OrchestratorError:
+        return (
+            offering_late(error, self.plan, {*hosts, *self._late.hosts}) if hosts and phase.name in STARTING else error
+        )
 
     async def _roll(self, phase: Phase) -> None:
         """Run batch after batch, until more hosts have failed than the plan allows. Failures keep the run open."""
@@ -238,12 +242,11 @@ class Coordinator:
         self.result.dwell_s += now - min(dwells_from, default=now)
         self._check_stop()
         if verdict.answer is not Answer.YES:
-            raise shut(phase.name, verdict, self.plan.run)
+            raise self._offering_late(shut(phase.name, verdict, self.plan.run), phase, verdict.silent)
         if phase.name is PhaseName.STOP:
             self.result.etcd_down_at_s = now
         if phase.name is PhaseName.START:
             self.result.proof, self.result.etcd_up_at_s = verdict.details, now
-            await self._late.record()
 
     def _log(self, kind: str, **fields: object) -> None:
         """Write to the journal. If the laptop cannot write it, no new step starts."""

@@ -1,22 +1,23 @@
-"""Goes on without a master that does not answer while all are started: `core.runs.late` says why that is safe."""
+"""Goes on without a master that does not come up with the others: `core.runs.late` says why that is safe."""
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Collection, Coroutine, Mapping
+from collections.abc import Callable, Collection, Coroutine, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, TypeVar
 
 from orchestrator.core.inventory.declared import LateMaster
 from orchestrator.core.model.outcome import Command, Ended
-from orchestrator.core.model.plan import Plan
+from orchestrator.core.model.plan import Plan, Step
 from orchestrator.core.model.step_name import PhaseName
-from orchestrator.core.runs.late import marker_of, may_go_on
+from orchestrator.core.runs.late import BALANCER, STARTING, marker_of, may_go_on, may_leave, options_for
 from orchestrator.core.runs.progress import resume
+from orchestrator.core.runs.result import StepEnd
 from orchestrator.core.text import listed
-from orchestrator.core.timeouts import LATE_S
+from orchestrator.core.timeouts import LATE_POLL_S, LATE_S, OVERDUE_S
 from orchestrator.errors import HaltedError
-from orchestrator.ports import Remote, Reporter
+from orchestrator.ports import Clock, Remote, Reporter
 
 Done = TypeVar("Done")
 
@@ -29,44 +30,79 @@ class Late:
     attempt: str
     remotes: Mapping[str, Remote]
     reporter: Reporter
+    clock: Clock
     hosts: frozenset[str]
     _told: frozenset[str] = frozenset()
+    _up: frozenset[str] = frozenset()  # masters whose member is proven
+
+    async def before(self, phase: PhaseName) -> None:
+        """Leave the masters that fell silent during a pause: the first step of every other master asks them."""
+        if self._applies(phase) and self._decides:
+            await self._leave_silent(self.plan.masters)
+
+    async def chain(
+        self, phase: PhaseName, steps: Sequence[Step], run: Callable[[], Coroutine[Any, Any, list[StepEnd]]]
+    ) -> Sequence[StepEnd]:
+        """The ends of a host's steps, which ``run`` carries out; none if the run goes on without that host."""
+        hosts = frozenset(step.host for step in steps)
+        ends = await self.outwait(phase, hosts, run()) if hosts.isdisjoint(self.hosts) else None
+        if not ends or not self._applies(phase):
+            return ends or ()
+        if ends[-1].ok:
+            self._up |= {end.step.host for end in ends if end.step.in_turn}
+            return ends
+        if not self._decides:
+            return ends
+        has_failed = ends[-1].act_failed and self._leave(hosts, f"has failed ({ends[-1]})")
+        return () if has_failed or await self._leave_silent(hosts) else ends
 
     async def outwait(self, phase: PhaseName, hosts: Collection[str], work: Coroutine[Any, Any, Done]) -> Done | None:
         """The result of work on these hosts. None if the run goes on without one of them: then the work is left."""
         if not self._applies(phase):
             return await work
-        task = asyncio.ensure_future(work)
+        task, watch = asyncio.ensure_future(work), asyncio.ensure_future(self._until_one_is_left(hosts))
+        both: set[asyncio.Future[Any]] = {task, watch}
         try:
-            while not (await asyncio.wait((task,), timeout=LATE_S))[0]:
-                if await self.is_left(phase, hosts):
-                    return None
-            return task.result()
+            await asyncio.wait(both, return_when=asyncio.FIRST_COMPLETED)
+            return task.result() if task.done() else watch.result()
         finally:
             task.cancel()
+            watch.cancel()
 
     def _applies(self, phase: PhaseName) -> bool:
-        return phase is PhaseName.START and may_go_on(self.plan, self.plan.masters)
+        return phase in STARTING and may_go_on(self.plan, self.plan.masters)
 
-    async def is_left(self, phase: PhaseName, hosts: Collection[str]) -> bool:
-        """Whether one of these hosts is silent, and the others continue without it."""
-        if not self._applies(phase):
-            return False
-        masters = [name for name in self.plan.masters if name not in self.hosts]
-        answers = await asyncio.gather(*(self._answers(name) for name in masters))
-        silent = frozenset(name for name, answered in zip(masters, answers, strict=True) if not answered)
-        awake = [name for name in masters if name not in silent | self.hosts]  # another may have been left meanwhile
-        if silent.isdisjoint(hosts) or not may_go_on(self.plan, awake):
-            return False
-        if self.plan.inventory.policies.late_master is LateMaster.WAIT:
-            self._tell(silent)
-            return False
-        self.hosts |= silent
-        self.reporter.note(
-            f"{listed(sorted(silent))} does not answer: the others go on, and `resume` starts it later. Nothing serves "
-            "there: take it out of any load balancer that does not ask /readyz"
-        )
-        return True
+    @property
+    def _decides(self) -> bool:
+        """Whether the run goes on without asking the operator."""
+        return self.plan.inventory.policies.late_master is LateMaster.QUORUM
+
+    async def _until_one_is_left(self, hosts: Collection[str]) -> None:
+        overdue_at_s = None
+        while True:
+            await self.clock.sleep(LATE_POLL_S if self._decides else LATE_S)
+            if await self._leave_silent(hosts):
+                return
+            if may_go_on(self.plan, self._up) and (slow := self._awaited(hosts) - self._up):
+                overdue_at_s = overdue_at_s or self.clock.monotonic() + OVERDUE_S
+                why = f"has no member yet, {OVERDUE_S:g} s after the others"
+                if self.clock.monotonic() >= overdue_at_s and self._leave(slow, why):
+                    return
+
+    def _awaited(self, hosts: Collection[str]) -> frozenset[str]:
+        return frozenset(hosts).intersection(self.plan.masters) - self.hosts
+
+    async def _leave_silent(self, hosts: Collection[str]) -> bool:
+        """Whether one of these hosts is silent, and the others go on without it."""
+        silent = await self._silent(self._awaited(hosts))
+        if silent:  # if the others are silent too, the laptop's own line has failed
+            silent |= await self._silent(self._awaited(self.plan.masters) - frozenset(hosts))
+        return self._leave(silent, "does not answer")
+
+    async def _silent(self, masters: Collection[str]) -> frozenset[str]:
+        names = sorted(masters)
+        answers = await asyncio.gather(*(self._answers(name) for name in names))
+        return frozenset(name for name, answered in zip(names, answers, strict=True) if not answered)
 
     async def _answers(self, host: str) -> bool:
         try:
@@ -75,15 +111,21 @@ class Late:
         except TimeoutError:
             return False
 
-    def _tell(self, silent: frozenset[str]) -> None:
-        if silent != self._told:
-            self._told = silent
-            options = [word for host in sorted(silent) for word in ("--late", host)]
-            command = resume(self.plan.run, *options).line(self.plan.inventory_path)
+    def _leave(self, masters: frozenset[str], why: str) -> bool:
+        """Go on without these masters if the policy says so, or tell the operator how to. False if the run waits."""
+        if not masters or not may_leave(self.plan, masters | self.hosts):
+            return False
+        what = f"{listed(sorted(masters))} {why}"
+        if self._decides:
+            self.hosts |= masters
+            self.reporter.note(f"{what}: the others go on, and `resume` starts it later; {BALANCER}")
+        elif masters != self._told:
+            self._told = masters
+            command = resume(self.plan.run, *options_for(masters | self.hosts)).line(self.plan.inventory_path)
             self.reporter.note(
-                f"{listed(sorted(silent))} does not answer. The others can serve without it for now: press Ctrl-C "
-                f"twice, then run {command}"
+                f"{what}. The others can serve without it for now: press Ctrl-C twice, then run {command}"
             )
+        return self._decides
 
     async def record(self) -> None:
         """Write on the other masters whom the run goes on without. Raises HaltedError if one of them cannot."""
@@ -99,5 +141,5 @@ class Late:
         """Raises HaltedError if a master is still to be started: the run is not complete."""
         if self.hosts:
             names = listed(sorted(self.hosts))
-            text = f"{names} is not started yet: the others serve without it; resume the run when it answers"
+            text = f"{names} is not started yet: the others serve without it; resume the run when it is ready"
             raise HaltedError(text, resume(self.plan.run))

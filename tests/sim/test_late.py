@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
+import re
 from functools import cache
+from typing import Any
 
 import pytest
 
+from orchestrator.core.inventory.declared import Volumes
+from orchestrator.core.inventory.inventory import Inventory
 from tests.sim.chance import with_late_master
 from tests.sim.cluster import INVENTORY
 from tests.sim.faults import Fate, Fault, Faults
@@ -46,6 +50,62 @@ def test_a_quorum_serves_without_a_late_master(fault: Fault) -> None:
         assert (story.violations, story.left) == ([], undisturbed().left)
         assert f"{late} is not started yet" in str(story.endings[0].error)
         assert serving[0] >= {"master-1", "master-2", "master-3"} - {late}
+
+
+def serving_after(faults: Faults, inventory: Inventory = POLICY, **more: Any) -> tuple[Story, set[str]]:
+    """A story that ends well, and the masters that serve when its first laptop has ended."""
+    serving: list[set[str]] = []
+
+    def look(world: World) -> None:
+        serving.append({host.name for host in world.masters if host.answers and world.api_ready(host)})
+
+    story = tell(faults, vendor=MANUAL, inventory=inventory, between=look, **more)
+    assert (story.violations, story.is_done) == ([], True)
+    return story, serving[0]
+
+
+@pytest.mark.parametrize("fault", [Fault(Fate.FULL), Fault(Fate.HANGS, for_s=110.0)], ids=["full disk", "hangs"])
+def test_a_quorum_serves_without_a_master_that_answers_and_does_not_start(fault: Fault) -> None:
+    story, serving = serving_after({calls_at("start.services")[0]: fault})
+    assert "master-1 is not started yet" in str(story.endings[0].error)
+    assert serving == {"master-2", "master-3"}
+
+
+def test_a_failed_lift_keeps_no_other_master_down() -> None:
+    assert serving_after({calls_at("start.lift")[-1]: Fault(Fate.FULL)})[1] == {"master-1", "master-2"}
+
+
+def test_a_master_that_freezes_in_phase_api_keeps_no_controller_down() -> None:
+    story, _ = serving_after({calls_at("api.proven")[-1]: GONE})
+    assert "master-3 is not started yet" in str(story.endings[0].error)
+    assert "release.hold" in {call.what for call in story.calls}
+    assert story.left == undisturbed().left
+
+
+def paused(inventory: Inventory) -> tuple[Inventory, Faults]:
+    """The inventory with a pause for volumes, and the fault by which master-3 vanishes in it."""
+    policies = inventory.policies.model_copy(update={"volumes": Volumes.PAUSE})
+    inventory = inventory.model_copy(update={"policies": policies})
+    calls = tell(vendor=MANUAL, inventory=inventory).calls
+    pause = next(number for number, call in enumerate(calls) if call.what == "volumes.pause")
+    last = max(number for number, call in enumerate(calls[:pause]) if call.host == "master-3")
+    return inventory, {last: Fault(Fate.VANISHES, after_s=20.0, for_s=600.0)}
+
+
+def test_a_quorum_serves_without_a_master_that_vanished_in_the_pause() -> None:
+    inventory, faults = paused(POLICY)
+    assert serving_after(faults, inventory)[1] == {"master-1", "master-2"}
+
+
+def test_only_the_silent_master_is_offered_to_be_left_out() -> None:
+    inventory, faults = paused(INVENTORY)
+    error = str(serving_after(faults, inventory)[0].endings[0].error)
+    assert re.findall(r"--without (\S+)", error) == ["master-3"]
+
+
+def test_a_run_that_halts_says_how_the_others_can_serve() -> None:
+    story, _ = serving_after({calls_at("start.services")[0]: Fault(Fate.FULL)}, INVENTORY)
+    assert "resume --late master-1" in str(story.endings[0].error)
 
 
 def test_the_operator_goes_on_without_a_late_master() -> None:

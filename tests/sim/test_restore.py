@@ -79,6 +79,13 @@ def test_a_phase_needs_few_round_trips(vendor: Vendor, monkeypatch: pytest.Monke
         assert 1 <= max(needed.values()) <= most, (phase, needed)
 
 
+def test_nothing_is_stopped_if_one_master_cannot_be_held() -> None:
+    hold = [number for number, call in enumerate(undisturbed().calls) if call.what == "stop.hold"][-1]
+    story = tell({hold: Fault(Fate.FULL)})
+    assert {call.what for call in story.calls if call.what.startswith("stop.")} == {"stop.hold"}
+    assert_same_end(story)
+
+
 def test_what_a_host_said_long_ago_does_not_open_a_barrier() -> None:
     """All hosts are asked again when the slowest has ended."""
     slow = next(

@@ -45,7 +45,7 @@ class Volumes(StrEnum):
 
 
 class LateMaster(StrEnum):
-    """If a master does not answer while all are started: wait for it, or let the others serve if they are a quorum."""
+    """If a master does not come up with the others: wait for it, or let the others serve if they are a quorum."""
 
     WAIT = "wait"
     QUORUM = "quorum"

@@ -141,3 +141,8 @@ class Verdict:
     answer: Answer
     reasons: dict[str, str] = field(default_factory=dict)
     details: dict[str, str] = field(default_factory=dict)
+
+    @property
+    def silent(self) -> tuple[str, ...]:
+        """The hosts whose answer is missing."""
+        return tuple(self.reasons) if self.answer is Answer.UNKNOWN else ()

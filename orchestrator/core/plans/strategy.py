@@ -12,6 +12,7 @@ from orchestrator.core.model.plan import Step
 from orchestrator.core.model.restored import Restored
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.plans.master import Master
+from orchestrator.core.runs.late import BALANCER
 from orchestrator.core.snapshots.locations import OnHost
 from orchestrator.etcd.snapshot import SnapshotFacts
 
@@ -77,7 +78,4 @@ def late_note(inventory: Inventory, strategy: Strategy) -> str:
     """What the policy for late masters means, if it applies: only a new cluster id keeps an old member out."""
     if inventory.policies.late_master is LateMaster.WAIT or not strategy.expected.cluster_id:
         return ""
-    return (
-        "if a master does not answer, the others go on without it, and `resume` starts it later; nothing serves there "
-        "meanwhile: take it out of any load balancer that does not ask /readyz"
-    )
+    return f"if a master does not come up, the others go on without it, and `resume` starts it later; {BALANCER}"

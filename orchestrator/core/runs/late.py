@@ -1,4 +1,4 @@
-"""Masters that a run goes on without for now, because they do not answer while all are started. Pure.
+"""Masters that a run goes on without for now, because they are silent, fail or take long while all are started. Pure.
 
 Phase start begins only when every master has the restored data and nothing of its old control plane is alive: the
 barriers before it have shown that. From then on a master can only stay down or join the others, whatever happens to it.
@@ -16,9 +16,16 @@ from orchestrator.core.model.step_name import PhaseName, StepName, part_of
 from orchestrator.core.runs.markers import Records
 from orchestrator.core.runs.phases import open_phase
 from orchestrator.core.runs.progress import Before, judge_past
+from orchestrator.core.text import with_advice
+from orchestrator.errors import HaltedError, OrchestratorError, UnreachableError
 
 FREEING = (StepName.RELEASE_CLAIM, StepName.RELEASE_HOST)
 """The last step on a master, of a run and of an undo."""
+
+STARTING = (PhaseName.START, PhaseName.API)
+"""The phases in which a master can become late."""
+
+BALANCER = "until then, take it out of any load balancer that does not ask /readyz"
 
 
 def marker_of(host: str) -> str:
@@ -71,6 +78,24 @@ def may_go_on(plan: Plan, masters: Collection[str]) -> bool:
     """Whether these masters may serve without the others: the manual strategy has restored them all as members of one
     new cluster, and they are a quorum of it."""
     return plan.kind == "restore" and plan.strategy == "manual" and 2 * len(masters) > len(plan.members)
+
+
+def may_leave(plan: Plan, late: Collection[str]) -> bool:
+    """Whether all of these are masters, and the others may serve without them."""
+    return set(late) <= set(plan.masters) and may_go_on(plan, set(plan.masters) - set(late))
+
+
+def options_for(late: Collection[str]) -> list[str]:
+    """The options with which `resume` goes on without these masters."""
+    return [word for host in sorted(late) for word in ("--late", host)]
+
+
+def offering_late(error: OrchestratorError, plan: Plan, late: Collection[str]) -> OrchestratorError:
+    """The error of a run that has begun to start, and how the others can serve without these masters, if they can."""
+    if not late or not may_leave(plan, late) or not isinstance(error, HaltedError | UnreachableError):
+        return error
+    advice = f"with `resume {' '.join(options_for(late))}` the others serve without it for now"
+    return type(error)(with_advice(error.message, advice), error.next_step)
 
 
 def without_late(phase: Phase, late: Collection[str]) -> Phase:

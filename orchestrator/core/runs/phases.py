@@ -11,7 +11,7 @@ Theory of operation
 4. Settle, then fence. Every attempt first takes each host's lock, so that older acts have ended, and writes a higher
    attempt number there. Every act compares its own number under the lock before it changes anything.
 5. A phase ends with a barrier. It opens when a look shows that every master is done; one failed master keeps it shut.
-   Only phase start can go on without a master that does not answer: `core.runs.late` says why, and when.
+   Only the phases start and api can go on without a master: `core.runs.late` says why, and when.
    All masters are seen within five seconds: one that ended earlier is asked again.
 6. Hold what is stopped. From stop to start a drop-in and a hold file keep every stopped unit down, through reboots.
    What is stopped has ended only if no process of it is alive. Clients of etcd end before etcd, on all masters: an API

@@ -102,31 +102,35 @@ def by_host(steps: Sequence[Step]) -> list[list[Step]]:
 
 def rounds(phase: Phase) -> Iterator[tuple[Sequence[Step], float]]:
     """The steps of a phase that may run side by side, and how many seconds after one another hosts begin at most."""
-    if phase.order is not Order.STAGGERED:
+    if phase.name is PhaseName.STOP:  # a host that cannot be held must not cost the others an outage
+        yield [step for step in phase.steps if not starts_outage(step)], 0.0
+        yield [step for step in phase.steps if starts_outage(step)], 0.0
+    elif phase.order is Order.STAGGERED:
+        yield from _staggered(phase.steps)
+    else:
         yield phase.steps, 0.0
-        return
+
+
+def _staggered(steps: Sequence[Step]) -> Iterator[tuple[Sequence[Step], float]]:
     at_once: list[Step] = []
     waiting: dict[str, list[Step]] = {}
-    for step in phase.steps:
+    for step in steps:
         if step.in_turn or step.host in waiting:
             waiting.setdefault(step.host, []).append(step)
         else:
             at_once.append(step)
     yield at_once, 0.0
-    yield [step for steps in waiting.values() for step in steps], STAGGER_S
+    yield [step for its in waiting.values() for step in its], STAGGER_S
 
 
 def travel_together(steps: Sequence[Step], records: Mapping[str, Sequence[ActRecord]], *, time_has_passed: bool) -> int:
-    """How many of the next steps one call can hand over: those of one host with nothing to be seen between them. What
-    stops the first service begins a new call, because what comes before it is no outage."""
+    """How many of the next steps one call can hand over: those of one host with nothing to be seen between them."""
     number = 1
     for before, step in pairwise(steps):
         waits = before.done_if is not None and before.done_if.wait_s > 0
         looks = time_has_passed and (step.done_if is not None or step.requires is not None)
         is_new = judge_past(step, records_of(step, records)) is Before.NEVER and not step.repairs
         if waits or looks or not is_new or before.host != step.host or not (is_plain(before) and is_plain(step)):
-            break
-        if starts_outage(step) and not starts_outage(before):
             break
         number += 1
     return number
@@ -169,7 +173,7 @@ def failure_of(phase: PhaseName, failures: Sequence[StepEnd], run: str) -> Orche
         return UnreachableError(text, resume(run)) if lost else OrchestratorError(text, resume(run))
     if phase is PhaseName.START and not lost and any(end.is_unproven for end in failures):
         return _unproven(text, run)
-    silent = [end.step.host for end in failures if end.answer is Answer.UNKNOWN]
+    silent = [host for end in failures for host in end.silent]
     return _after_hooks(text, failures, run) or _halted(phase, text, run, silent)
 
 
@@ -195,7 +199,7 @@ def shut(phase: PhaseName, verdict: Verdict, run: str) -> OrchestratorError:
     text = one_per_line(phase, [f"{host}: {reason}" for host, reason in verdict.reasons.items()])
     if phase is PhaseName.START and verdict.answer is not Answer.UNKNOWN:
         return _unproven(text, run)
-    return _halted(phase, text, run, list(verdict.reasons) if verdict.answer is Answer.UNKNOWN else [])
+    return _halted(phase, text, run, verdict.silent)
 
 
 def _halted(phase: PhaseName, text: str, run: str, silent: Sequence[str]) -> HaltedError:

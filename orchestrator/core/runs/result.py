@@ -11,25 +11,33 @@ from orchestrator.core.model.plan import Step
 
 @dataclass(frozen=True, slots=True)
 class StepEnd:
-    """How a step ended. ``outcome`` is its act's, None if the act did not run."""
+    """How a step ended. ``outcome`` is its act's, None if the act did not run. ``silent`` are the hosts that did not
+    answer: a look of this step may ask others than its own."""
 
     step: Step
     ok: bool
     answer: Answer = Answer.YES
     reason: str = ""
     outcome: Outcome | None = None
+    silent: tuple[str, ...] = ()
 
     @classmethod
     def refused(cls, step: Step, verdict: Verdict, outcome: Outcome | None = None) -> StepEnd:
         """The end of a step that a look has refused."""
-        return cls(step, False, verdict.answer, "; ".join(dict.fromkeys(verdict.reasons.values())), outcome)
+        reasons = (why if host == step.host else f"{host}: {why}" for host, why in verdict.reasons.items())
+        return cls(step, False, verdict.answer, "; ".join(dict.fromkeys(reasons)), outcome, verdict.silent)
 
     @classmethod
     def failed(cls, step: Step, outcome: Outcome) -> StepEnd:
         """The end of a step whose act failed or did not finish."""
-        answer = Answer.UNKNOWN if outcome.ended is Ended.LOST else Answer.NO
+        answer, silent = (Answer.UNKNOWN, (step.host,)) if outcome.ended is Ended.LOST else (Answer.NO, ())
         code = f" (exit {outcome.exit_code})" if outcome.exit_code is not None else ""
-        return cls(step, False, answer, f"{outcome.ended}{code}: {outcome.last_words}", outcome)
+        return cls(step, False, answer, f"{outcome.ended}{code}: {outcome.last_words}", outcome, silent)
+
+    @property
+    def act_failed(self) -> bool:
+        """Whether the act itself has failed on a host that answers."""
+        return self.outcome is not None and self.outcome.ended not in (Ended.DONE, Ended.LOST)
 
     @property
     def is_unproven(self) -> bool:

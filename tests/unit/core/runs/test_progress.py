@@ -85,7 +85,6 @@ LOOK = Look(host="master-1", call=Exec(argv=("true",)))
         ((step("down.a"), step("down.b"), step("down.c")), 3),
         ((step("down.a"),), 1),
         ((step("claim.take"), step("claim.take", "master-2")), 1),
-        ((step("stop.hold"), step("stop.pods")), 1),  # what precedes the outage does not count as outage
         ((step("commit.a"), step("commit.b", push=True)), 1),
         ((step("commit.a", push=True), step("commit.b")), 1),
         ((step("start.a").model_copy(update={"done_if": Probe(looks=(LOOK,), wait_s=9)}), step("start.b")), 1),
