@@ -151,14 +151,10 @@ class EtcdEndedError(RuntimeError):
         super().__init__(f"etcd {member.name} has ended:\n{log.read_text()[-2000:]}")
 
 
-@contextlib.contextmanager
-def running(
+def start(
     member: Member, data_dir: Path, *flags: str, cluster: tuple[Member, ...] = (), tools: Tools = Tools()
-) -> Iterator[Member]:
-    """Run an etcd process, from the answer of its peer port to its end by SIGTERM.
-
-    Raises EtcdEndedError if it ends before. The port can answer a moment before etcd panics over its data.
-    """
+) -> subprocess.Popen[bytes]:
+    """Start an etcd process; its log is beside its data."""
     argv = [
         str(tools.etcd), f"--name={member.name}", f"--data-dir={data_dir}",
         f"--listen-client-urls={member.client_url}", f"--advertise-client-urls={member.client_url}",
@@ -167,9 +163,23 @@ def running(
         "--unsafe-no-fsync", "--quota-backend-bytes=8589934592", "--max-request-bytes=16777216",
         "--log-level=warn", "--heartbeat-interval=20", "--election-timeout=200", *flags,
     ]  # fmt: skip
-    log = data_dir.with_name(data_dir.name + ".log")
-    with log.open("ab") as out:
-        process = subprocess.Popen(argv, stdout=out, stderr=out)
+    with _log_of(data_dir).open("ab") as out:
+        return subprocess.Popen(argv, stdout=out, stderr=out)
+
+
+def _log_of(data_dir: Path) -> Path:
+    return data_dir.with_name(data_dir.name + ".log")
+
+
+@contextlib.contextmanager
+def running(
+    member: Member, data_dir: Path, *flags: str, cluster: tuple[Member, ...] = (), tools: Tools = Tools()
+) -> Iterator[Member]:
+    """Run an etcd process, from the answer of its peer port to its end by SIGTERM.
+
+    Raises EtcdEndedError if it ends before. The port can answer a moment before etcd panics over its data.
+    """
+    process, log = start(member, data_dir, *flags, cluster=cluster, tools=tools), _log_of(data_dir)
     try:
         _wait_for(member, process, log)
         yield member
