@@ -10,6 +10,31 @@ from datetime import UTC, datetime
 PREFIX = b"k8s\0"
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 
+MISREAD = (
+    *(
+        "y",
+        "Y",
+        "n",
+        "N",
+        "on",
+        "null",
+        "~",
+        "",
+        "=",
+        "08",
+        "1e3",
+        "1.e3",
+        "1_0e3",
+        "0o17",
+        "0X1F",
+        "0B1",
+        "+.5",
+        "-_1",
+    ),
+    *(".inf", "-.Inf", ".NaN", "12:30:45", "2020-1-1", "a\x85b", "a\u2028b", "a\nb\u2029c\x85", "\x1b[31m", "\ufeffa"),
+)
+"""Text that one reader of YAML or another takes for something else, unless it has quotes."""
+
 
 def lease_bytes(
     name: str, holder: str, renew_time: datetime, namespace: str = "kube-node-lease", uid: str = ""
@@ -120,3 +145,8 @@ def _varint(value: int) -> bytes:
         out.append(value & 0x7F | 0x80)
         value >>= 7
     return bytes([*out, value])
+
+
+def newer_bytes(kind: str, namespace: str, name: str, text: str) -> bytes:
+    """Return an object of v1 with the text in field 77, which no Kubernetes has yet."""
+    return _stored("v1", kind, _metadata(name, namespace, "") + _text(77, text))

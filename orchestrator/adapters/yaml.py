@@ -4,6 +4,8 @@ PyYAML's constructors keep the last of two equal keys, guess the types of scalar
 only its composer is used: it returns nodes with their marks, and `_Reader` turns these into values.
 """
 
+import re
+
 import yaml
 from yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
 
@@ -14,6 +16,9 @@ _KNOWN_TAGS = {"str", "int", "float", "bool", "null", "timestamp", "map", "seq",
 # An inventory of 1,000 hosts has about 10,000 nodes; aliases of aliases can expand to billions.
 _MOST_NODES = 200_000
 _EMPTY = "the file is empty; start with a copy of inventories/kublr-minimal.yml"
+_MISREAD = re.compile(r"^([-+._]*[0-9].*|[yn]|[-+]?\.(inf|nan))\Z|[\x85\u2028\u2029]", re.IGNORECASE)
+"""Text that PyYAML may leave without quotes, and that kubectl then reads as a number, as a bool, or with other line
+breaks: `08`, `1e3`, `y`. Source: go.yaml.in/yaml/v2, resolve.go."""
 
 
 def read_yaml(text: str) -> MarkedDocument:
@@ -129,13 +134,14 @@ class _Dumper(yaml.SafeDumper):
 
 
 def _text(dumper: _Dumper, text: str) -> yaml.ScalarNode:
-    return dumper.represent_scalar(f"{_TAG}str", text, style="|" if "\n" in text else None)
+    style = '"' if _MISREAD.search(text) else "|" if "\n" in text else None
+    return dumper.represent_scalar(f"{_TAG}str", text, style=style)
 
 
 _Dumper.add_representer(str, _text)
 
 
 def write_yaml(value: object) -> str:
-    """Return one document, with its keys in the order of the alphabet."""
+    """Return one document that kubectl reads as this value, with its keys in the order of the alphabet."""
     text: str = yaml.dump(value, Dumper=_Dumper, allow_unicode=True, default_flow_style=False, width=1_000_000)
     return text

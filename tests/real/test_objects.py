@@ -8,7 +8,9 @@ from pathlib import Path
 from typing import Any
 
 from orchestrator.adapters.screen.reporters import QuietReporter
+from orchestrator.adapters.yaml import write_yaml
 from orchestrator.app.objects import Wanted, find, open_store, read
+from tests.kubernetes_objects import MISREAD
 from tests.lab.laptop import Laptop
 from tests.real.build import Versions, build_kubernetes
 from tests.real.loopback import MANIFESTS, ControlPlane
@@ -17,6 +19,12 @@ from tests.real.scene import Scene
 LEAST_KINDS = 20
 BETA = ("resource.k8s.io/v1beta1", "resource.k8s.io/v1beta2", "storage.k8s.io/v1beta1", "networking.k8s.io/v1beta1")
 """Young kinds are stored in these versions, which the API server shows only if it is told to."""
+ODD = {
+    "apiVersion": "example.com/v1",
+    "kind": "Widget",
+    "metadata": {"name": "odd", "namespace": "shop"},
+    "spec": {"texts": {text: text for text in (*MISREAD, "<<", " a\n\n", "a\n---\nb")}, "others": [1, 1.5, True]},
+}
 
 
 def test_snapshot_has_every_object_as_the_api_shows_it(scene: Scene, laptop: Laptop) -> None:
@@ -31,16 +39,30 @@ def test_every_kind_that_the_api_server_stores_is_read(tmp_path: Path) -> None:
     with ControlPlane(tmp_path, build_kubernetes(Versions()), f"--runtime-config={','.join(BETA)}") as plane:
         plane.open_shop()
         plane.kubectl("apply", f"--filename={MANIFESTS}/cluster.yml")
+        plane.kubectl("create", "--filename=-", stdin=json.dumps(ODD))
         resources = plane.kubectl("api-resources", "--verbs=watch", "--no-headers").splitlines()
         # A definition is stored as v1beta1, which no API server shows any more. `recover` has a test for it.
         left = {line.split()[-1] for line in resources} - {"CustomResourceDefinition"}
+        assert "Widget" in left
         for number in range(5):  # controllers may still write some of them
             shown = _all_objects(plane.kubectl, *_beta_resources(plane))
             plane.snapshot(tmp_path / f"{number}.db")
             if not (left := left - _compare(tmp_path / f"{number}.db", shown)):
                 break
+        _compare_through_yaml(plane, tmp_path / f"{number}.db")
     assert len(resources) >= 55
     assert not left, " ".join(left)
+
+
+def _compare_through_yaml(plane: ControlPlane, path: Path) -> None:
+    """kubectl must read the YAML of every object as that object."""
+    store = open_store(path, QuietReporter())
+    values = [it.value for it in read(find(store, Wanted()), secrets=True) if "name" in it.value.get("metadata", ())]
+    assert ODD["spec"] in [it.get("spec") for it in values]
+    text = "---\n".join(map(write_yaml, values))
+    words = ("patch", "--local", "--type=merge", "--patch={}", "--filename=-", "--output=json", "--show-managed-fields")
+    printed = json.loads("[" + plane.kubectl(*words, stdin=text).replace("\n}\n{", "\n},{") + "]")
+    assert _without_null(printed) == _without_null(values)
 
 
 def _beta_resources(plane: ControlPlane) -> Iterator[str]:

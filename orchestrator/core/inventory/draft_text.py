@@ -27,4 +27,7 @@ def text_of(draft: Draft, templates: Mapping[str, str]) -> str:
 
 def _scalar(text: str) -> str:
     """The text as a value of YAML, with quotes if it could be read as anything else: JSON's are YAML's, too."""
-    return text if _PLAIN.fullmatch(text) and text.lower() not in _WORDS else json.dumps(text, ensure_ascii=False)
+    if _PLAIN.fullmatch(text) and text.lower() not in _WORDS:
+        return text
+    # YAML has more line breaks than JSON, and forbids more characters.
+    return "".join(it if it.isprintable() else f"\\U{ord(it):08x}" for it in json.dumps(text, ensure_ascii=False))

@@ -39,6 +39,11 @@ def test_the_file_reads_as_the_draft(distribution: str) -> None:
     assert [host.host_key for host in found.masters] == [(KEY,), (), ()]
 
 
+def test_characters_that_only_yaml_minds_are_escaped() -> None:
+    draft = Draft("prod", "kubeadm", Login("", "cp-1", None), "/a\x85b\x7f", MASTERS[:1])
+    assert '"/a\\U00000085b\\U0000007f"' in text_of(draft, read_templates())
+
+
 def test_file_says_what_starts_etcd() -> None:
     draft = Draft("prod", "kubeadm", Login("", "cp-1", None), "", MASTERS[:1], etcd="a unit of systemd")
     assert "distribution: kubeadm   # etcd is a unit of systemd\n" in text_of(draft, read_templates())
