@@ -26,6 +26,7 @@ class stop_on_signals:  # noqa: N801 - used as a statement
     def __init__(self, stop: Stop) -> None:
         self._stop = stop
         self._task = asyncio.current_task()
+        self._before = {number: signal.getsignal(number) for number in (signal.SIGTERM, signal.SIGHUP)}
 
     def __enter__(self) -> None:
         loop = asyncio.get_running_loop()
@@ -36,6 +37,8 @@ class stop_on_signals:  # noqa: N801 - used as a statement
         loop = asyncio.get_running_loop()
         for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
             loop.remove_signal_handler(number)
+        for number, handler in self._before.items():  # the command may go on without hosts
+            signal.signal(number, handler)
 
     def _handle(self, number: int) -> None:
         global _last_signal

@@ -7,9 +7,10 @@ import json
 import os
 import signal
 import sys
-from collections.abc import Callable, Coroutine
-from contextlib import suppress
+from collections.abc import Callable, Coroutine, Iterator
+from contextlib import contextmanager, suppress
 from pathlib import Path
+from types import FrameType
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from orchestrator.errors import InterruptedRunError, OrchestratorError, again, ours
@@ -31,12 +32,37 @@ def load_fast() -> None:
 def run_alone(work: Callable[[], None]) -> None:
     """Like `run_command`, for a command that asks no host."""
     gc.set_threshold(*_USUAL)
+    received: list[int] = []
     try:
-        work()
+        with _like_ctrl_c(received):
+            work()
+    except (KeyboardInterrupt, InterruptedRunError) as error:
+        from orchestrator.app.terminal import last_signal
+
+        what = error.message if isinstance(error, InterruptedRunError) else "interrupted"
+        number = received[0] if received else last_signal() or signal.SIGINT
+        fail(InterruptedRunError(what, again(), signal_number=number), None)
     except OrchestratorError as error:
         fail(error, None)
-    except KeyboardInterrupt:
-        fail(InterruptedRunError("interrupted", again(), signal_number=signal.SIGINT), None)
+
+
+@contextmanager
+def _like_ctrl_c(received: list[int]) -> Iterator[None]:
+    """Have SIGTERM and SIGHUP end the command as Ctrl-C does, so that it cleans up. ``received`` gets their numbers."""
+
+    def handle(number: int, frame: FrameType | None) -> None:
+        received.append(number)
+        of_ctrl_c = signal.getsignal(signal.SIGINT)  # asyncio has its own, and a job in the background has none
+        (of_ctrl_c if callable(of_ctrl_c) else signal.default_int_handler)(signal.SIGINT, frame)
+
+    numbers = [it for it in (signal.SIGTERM, signal.SIGHUP) if signal.getsignal(it) == signal.SIG_DFL]  # see nohup
+    for number in numbers:
+        signal.signal(number, handle)
+    try:
+        yield
+    finally:
+        for number in numbers:
+            signal.signal(number, signal.SIG_DFL)
 
 
 def run_command(work: Callable[[], Coroutine[Any, Any, None]], inventory: Path | None = None) -> None:
@@ -68,6 +94,13 @@ def print_json(document: Document) -> None:
     global _answered
     _answered = True
     print(json.dumps(document.model_dump(mode="json"), indent=2, sort_keys=True), flush=True)
+
+
+def warn(text: str) -> None:
+    """Say what is missing in the command's output. That is no progress: `--quiet` does not hide it."""
+    from orchestrator.core.text import printable
+
+    print(f"warning: {printable(text)}", file=sys.stderr, flush=True)
 
 
 def print_ended(ended: CompletedRun, inventory: Path, *, as_json: bool) -> None:

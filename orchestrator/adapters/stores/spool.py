@@ -8,6 +8,7 @@ import hashlib
 import os
 import shutil
 import stat
+import subprocess
 import tempfile
 from collections.abc import AsyncIterator, Callable, Iterator
 from pathlib import Path
@@ -16,6 +17,8 @@ from typing import BinaryIO
 from orchestrator.errors import OrchestratorError, UsageError, again, program
 
 _PREFIX = "spool-"
+_SWEEPER = 'read -r _ || command -p rm -rf -- "$1"'
+"""When this process ends, in whatever way, the standard input of this shell ends."""
 
 
 def private_file(path: Path) -> BinaryIO:
@@ -68,7 +71,7 @@ class Spool:
 
 @contextlib.contextmanager
 def passing_spool(below: Path) -> Iterator[Spool]:
-    """A spool that is removed at the end; spools of killed commands are removed first.
+    """A spool that is removed at the end, even if the command is killed. What a power cut has left goes first.
 
     What they contain holds every Secret of a cluster. Each is locked by its command while that runs.
     """
@@ -82,10 +85,13 @@ def passing_spool(below: Path) -> Iterator[Spool]:
                         shutil.rmtree(old, ignore_errors=True)
             folder = Path(tempfile.mkdtemp(prefix=_PREFIX, dir=below))
             held.enter_context(_locked(folder))
+        argv = ["/bin/sh", "-c", _SWEEPER, "sh", str(folder)]
+        sweeper = held.enter_context(subprocess.Popen(argv, stdin=subprocess.PIPE, start_new_session=True))
         try:
             yield Spool(folder)
         finally:
             shutil.rmtree(folder, ignore_errors=True)
+            sweeper.kill()
 
 
 def _refuse_others(folder: Path) -> None:

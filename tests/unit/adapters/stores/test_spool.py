@@ -10,6 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from orchestrator.adapters.stores.spool import passing_spool
+from tests.unit.cli.test_rehearse import wait_until
 
 WAITS = """
 import sys, pathlib, time
@@ -28,7 +29,13 @@ def test_spool_is_private_and_removed_at_end(tmp_path: Path) -> None:
     assert list((tmp_path / "below").iterdir()) == []
 
 
-def test_spool_of_killed_command_is_removed_by_next_one(tmp_path: Path) -> None:
+def test_spool_that_a_power_cut_has_left_is_removed_by_next_command(tmp_path: Path) -> None:
+    (tmp_path / "spool-old").mkdir()
+    with passing_spool(tmp_path) as spool:
+        assert list(tmp_path.iterdir()) == [spool.path]
+
+
+def test_spool_of_killed_command_is_removed(tmp_path: Path) -> None:
     process = subprocess.Popen([sys.executable, "-c", WAITS, str(tmp_path)], stdout=subprocess.PIPE)
     try:
         assert process.stdout
@@ -38,8 +45,7 @@ def test_spool_of_killed_command_is_removed_by_next_one(tmp_path: Path) -> None:
             assert len(others) == 1, "a living command's folder stays"
         process.send_signal(signal.SIGKILL)
         process.wait()
-        with passing_spool(tmp_path) as spool:
-            assert list(tmp_path.iterdir()) == [spool.path]
+        wait_until(lambda: not any(tmp_path.iterdir()))
     finally:
         process.kill()
         process.communicate()
