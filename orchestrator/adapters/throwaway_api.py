@@ -11,13 +11,12 @@ import json
 import secrets
 import shutil
 import ssl
-import subprocess
 from dataclasses import dataclass
 from http import HTTPStatus
 from pathlib import Path
 
 from orchestrator.adapters.local_socket import free_port
-from orchestrator.adapters.throwaway_etcd import ThrowawayEtcd
+from orchestrator.adapters.throwaway_etcd import ThrowawayEtcd, version_of
 from orchestrator.core.hosts.api_calls import JSON, Answer, read_answer
 from orchestrator.core.snapshots.api_rehearsal import (
     API_SERVER,
@@ -48,8 +47,7 @@ def find_api_server(path: Path | None, encryption: Path | None, *, is_needed: bo
         if is_needed:
             raise UsageError(f"no program {path or API_SERVER}: name it with --kube-apiserver")
         return None
-    told = subprocess.run([found, "--version"], capture_output=True, text=True, check=False, timeout=ANSWER_S)
-    return ApiProgram(found, told.stdout.strip().removeprefix("Kubernetes ") or "unknown", encryption)
+    return ApiProgram(found, version_of(found).removeprefix("Kubernetes "), encryption)
 
 
 class ThrowawayApi:

@@ -26,6 +26,8 @@ from orchestrator.errors import UsageError
 
 _PEER, _RESTORED, _ENDED, _LOG = "peer:0", "restored", "ended", "log"
 _LEAVE_S, _ASK_S = 60.0, 60.0
+_ANY_PROCESSOR = "ETCD_UNSUPPORTED_ARCH"
+"""No setting: etcd 3.4 does not start on ARM without it."""
 _SUPERVISOR = f"""
 cd "$1" || exit
 exec 3<&0
@@ -79,12 +81,28 @@ def find_programs(folder: Path | None) -> Programs:
             "https://github.com/etcd-io/etcd/releases, of the version that your masters run, and name its folder with "
             "--etcd"
         )
-    told = subprocess.run([etcd, "--version"], capture_output=True, text=True, check=False, timeout=_ASK_S)
     return Programs(
         str(Path(etcd).absolute()),
         str(Path(tool).absolute()),
-        told.stdout.partition("\n")[0].removeprefix("etcd Version: ") or "unknown",
+        version_of(etcd).removeprefix("etcd Version: "),
     )
+
+
+def version_of(program: str) -> str:
+    """The first line that it prints for `--version`. Raises UsageError if it does not run here."""
+    try:
+        told = subprocess.run(
+            [program, "--version"], capture_output=True, check=False, timeout=_ASK_S, env=_environment()
+        )
+    except (OSError, subprocess.TimeoutExpired) as error:
+        why = error.strerror if isinstance(error, OSError) else "it does not answer"
+        raise UsageError(f"{program} does not run here: {why}; take the one for this machine") from error
+    return told.stdout.decode("utf-8", "replace").partition("\n")[0].strip() or "unknown"
+
+
+def _environment() -> dict[str, str]:
+    """Without etcd's settings: with ETCD_CONFIG_FILE it would ignore our options, and start on somebody's real data."""
+    return {name: text for name, text in os.environ.items() if not name.startswith("ETCD") or name == _ANY_PROCESSOR}
 
 
 class ThrowawayEtcd:
@@ -97,9 +115,8 @@ class ThrowawayEtcd:
         self.folder = Path(tempfile.mkdtemp(prefix="orchestrator-"))  # a socket's path must be short
         skip = "false" if is_hashed else "true"
         words = (self.folder, programs.tool, snapshot.absolute(), data, skip, programs.etcd)
-        self._process = subprocess.Popen(
-            ["sh", "-c", _SUPERVISOR, "sh", *map(str, words)], stdin=subprocess.PIPE, start_new_session=True
-        )
+        argv = ["sh", "-c", _SUPERVISOR, "sh", *map(str, words)]
+        self._process = subprocess.Popen(argv, stdin=subprocess.PIPE, start_new_session=True, env=_environment())
 
     def __enter__(self) -> Self:
         return self

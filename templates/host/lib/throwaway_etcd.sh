@@ -1,4 +1,5 @@
 {% include "host/lib/is_trusted.sh" %}
+{% include "host/lib/no_etcd_settings.sh" %}
 # An etcd of this script's own, in a folder that only root can open. It has no network: its sockets are files there. However
 # the script ends, that etcd ends, too, and the folder is deleted.
 umask 077

@@ -82,6 +82,21 @@ def test_a_tool_that_refuses_the_file_is_quoted(path: Path, tmp_path: Path) -> N
     assert left(home) == []
 
 
+def test_etcd_takes_no_settings_from_the_environment(path: Path, tmp_path: Path) -> None:
+    settings = {"ETCD_CONFIG_FILE": str(tmp_path / "real.yml"), "ETCD_NAME": "real"}
+    done = subprocess.run(argv(path), env=environment(tmp_path) | settings, capture_output=True, check=False)
+    assert done.returncode == 0, done.stderr
+
+
+def test_programs_for_another_machine_are_refused(path: Path, tmp_path: Path) -> None:
+    for name in ("etcd", "etcdutl"):
+        (tmp_path / name).write_bytes(b"\xcf\xfa\xed\xfe a program for a Mac")
+        (tmp_path / name).chmod(0o755)
+    words = [*argv(path)[:-1], str(tmp_path)]
+    done = subprocess.run(words, env=environment(tmp_path), capture_output=True, text=True, check=False)
+    assert (done.returncode, "etcd does not run here" in done.stderr) == (64, True), done.stderr
+
+
 def test_nothing_is_left_if_the_command_is_killed(path: Path, tmp_path: Path) -> None:
     home = tmp_path / "home"
     process = subprocess.Popen(argv(path), env=environment(home), stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)

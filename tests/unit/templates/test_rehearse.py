@@ -95,3 +95,11 @@ def test_file_that_etcd_refuses_leaves_nothing(host: FakeHost) -> None:
     assert ended.returncode == 1
     assert "rror: " in ended.stdout
     assert {path.name for path in host.folder.iterdir()} == {"run"}
+
+
+def test_etcd_takes_no_settings_from_the_environment(host: FakeHost, tmp_path: Path) -> None:
+    assert prepare(host, *bring(host)).returncode == 0
+    shutil.copy(snapshots.make_snapshot(tmp_path, keys=3, value_bytes=20), host.folder / "snapshot.db")
+    host.environment["ETCD_CONFIG_FILE"] = str(tmp_path / "real.yml")
+    ended = host.act("rehearse/serve.sh", unhashed="false", seconds=60)
+    assert ended.returncode == 0, ended.stdout + ended.stderr
