@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+import os
 from pathlib import Path
 
 from orchestrator.adapters.inventory_file import read_text
@@ -21,23 +21,28 @@ def load_fleet(path: Path) -> tuple[FleetCluster, ...]:
     """
     if not path.exists():
         raise UsageError(f"no fleet file {path}", program("orchestrator", "fleet", "--help"))
-    found: dict[Path, FleetCluster] = {}
+    found: dict[str, FleetCluster] = {}
     for group in parse_fleet(read_yaml(read_text(path)), str(path)).clusters:
         policy = _policy(group, path.parent)
         for name in group.inventories:
-            for inventory in _inventories(path.parent, name):
-                if not inventory.exists() or not inventory.samefile(path):
-                    found.setdefault(inventory, FleetCluster(str(inventory), policy, group.labels, group.zone))
+            for inventory in _inventories(path, name):
+                cluster = FleetCluster(str(inventory), policy, group.labels, group.zone)
+                found.setdefault(os.path.realpath(inventory), cluster)
     return tuple(found.values())
 
 
-def _inventories(folder: Path, name: str) -> Iterator[Path]:
-    named = (folder / Path(name).expanduser()).absolute()
+def _inventories(fleet: Path, name: str) -> list[Path]:
+    """The files that a name means, without the fleet's own; if there is none, the name. Raises UsageError."""
+    named = (fleet.parent / Path(name).expanduser()).absolute()
+    if any("**" in part and part != "**" for part in Path(name).parts):
+        raise UsageError(f"{fleet}: invalid pattern {name!r} (expected for example clusters/**/*.yml)")
     if named.is_dir():
-        yield from sorted(path for path in named.iterdir() if path.suffix in _ENDINGS)
+        found = [path for path in named.iterdir() if path.suffix in _ENDINGS]
+        named /= "*.yml"
     else:
         root = Path(named.anchor)
-        yield from sorted(root.glob(str(named.relative_to(root)))) or [named]
+        found = list(root.glob(str(named.relative_to(root))))
+    return sorted(path for path in found if not (path.exists() and path.samefile(fleet))) or [named]
 
 
 def _policy(group: ClusterGroup, folder: Path) -> BackupPolicy:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Callable, Iterable
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -12,10 +13,13 @@ from orchestrator.app.snapshot_locations import master_of, open_away
 from orchestrator.core.snapshots.backups import Kept, lone_snapshot, newest_of
 from orchestrator.core.snapshots.locations import Folder, Latest, Local, Location, OnHost
 from orchestrator.core.text import at_utc
-from orchestrator.errors import UsageError, ours
+from orchestrator.errors import NextStep, UsageError, ours
 
 if TYPE_CHECKING:
     from orchestrator.app.cluster import Cluster
+
+Pick = Callable[[Iterable[Kept], str, str, NextStep], Kept]
+"""Which of the backups is the newest: ``newest_of``, or a stricter one."""
 
 
 async def backups_at(place: Location, cluster: Cluster | None, of: str = "") -> tuple[Kept, ...]:
@@ -28,10 +32,12 @@ async def backups_at(place: Location, cluster: Cluster | None, of: str = "") -> 
         return await files.backups(of)
 
 
-async def newest_at(place: Location, name: str, cluster: Cluster | None = None) -> tuple[Location, Kept]:
+async def newest_at(
+    place: Location, name: str, cluster: Cluster | None = None, pick: Pick = newest_of
+) -> tuple[Location, Kept]:
     """The newest good backup of the cluster of that name in a folder, wherever it is. Raises OrchestratorError."""
     following = ours("backup list", str(place))
-    found = newest_of(await backups_at(place, cluster, name), name, str(place), following)
+    found = pick(await backups_at(place, cluster, name), name, str(place), following)
     return place.child(found.file), found
 
 
@@ -57,7 +63,7 @@ def _is_folder(place: Local) -> bool:
     return Path(place.path).is_dir()
 
 
-async def latest_scheduled(cluster: Cluster) -> tuple[Location, Kept]:
+async def latest_scheduled(cluster: Cluster, pick: Pick = newest_of) -> tuple[Location, Kept]:
     """The newest good backup that a master's own schedule has left there. Raises OrchestratorError."""
     from orchestrator.app.schedules import look_at_schedules
     from orchestrator.core.snapshots.schedules import folder_of
@@ -66,7 +72,7 @@ async def latest_scheduled(cluster: Cluster) -> tuple[Location, Kept]:
     schedules, _ = await look_at_schedules(cluster)
     places = [OnHost(host, folder_of(name, schedule.folder)) for host, schedule in schedules.items()]
     answers = await asyncio.gather(*(_of_schedule(place, cluster) for place in places))
-    best = newest_of(
+    best = pick(
         [it for found in answers for it in found], name, "the folders of the masters' schedules", ours("backup status")
     )
     place = next(place for place, found in zip(places, answers, strict=True) if best in found)

@@ -4,9 +4,10 @@ process can do it."""
 from __future__ import annotations
 
 import asyncio
+import hashlib
 import time
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -16,16 +17,17 @@ from orchestrator.adapters.screen.reporters import QuietReporter
 from orchestrator.app.catalog import latest_scheduled, newest_at
 from orchestrator.app.located import Located
 from orchestrator.app.rehearsal import rehearse
-from orchestrator.app.snapshot_locations import fetch, private_spool
+from orchestrator.app.snapshot_locations import fetch, open_location, private_spool_for
 from orchestrator.app.snapshots import verify_file
 from orchestrator.core.inventory.fleet import BackupPolicy
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.report.fleet import ClusterResult, FleetAction, verdict_of
 from orchestrator.core.report.rehearsal import rehearsal_lines
+from orchestrator.core.snapshots.as_recorded import other_file, other_packed_file, very_newest_of
 from orchestrator.core.snapshots.backups import Kept
 from orchestrator.core.snapshots.inspection import verification_lines
 from orchestrator.core.snapshots.locations import Location, parse_location
-from orchestrator.errors import OrchestratorError, RefusedError
+from orchestrator.errors import OrchestratorError, RefusedError, UsageError
 from orchestrator.etcd.frozen import Frozen
 
 if TYPE_CHECKING:
@@ -83,40 +85,57 @@ def _verify(inventory: Inventory, task: ClusterTask) -> Found:
         found = verify_file(source, QuietReporter())
     lines = (f"{source.address}: {verification_lines(found)[0][1]}", *found.damages[:1])
     what = "; ".join(lines)
-    return Found(what, backup.taken_at_s, None if found.is_whole else RefusedError(what))
+    error = other_file(backup, source.address, found.sha256) if found.is_whole else RefusedError(what)
+    return Found(error.message if error else what, backup.taken_at_s, error)
 
 
 def _rehearse(inventory: Inventory, task: ClusterTask) -> Found:
     with _brought(inventory, task.policy) as (source, backup):
         found = rehearse(source, Path(task.etcd) if task.etcd else None, QuietReporter())
     what = f"{source.address}: {next(rehearsal_lines(found))[1]}"
-    return Found(what, backup.taken_at_s, None if found.is_good else RefusedError(what))
+    error = other_file(backup, source.address, found.snapshot.sha256) if found.is_good else RefusedError(what)
+    return Found(error.message if error else what, backup.taken_at_s, error)
 
 
 @contextmanager
 def _brought(inventory: Inventory, policy: BackupPolicy) -> Iterator[tuple[Located, Kept]]:
-    """The newest good backup of a cluster, on this laptop for now. Logs in only if a master has it."""
+    """The newest backup of a cluster, on this laptop for now. Logs in only if a master has it."""
 
-    async def bring() -> tuple[Located, Kept]:
-        if policy.backups:
-            location, backup = await newest(inventory, policy)
-            return await fetch(location, spool, QuietReporter()), backup
+    async def bring(cluster: Cluster | None) -> tuple[Located, Kept]:
+        location, backup = await newest(inventory, policy, cluster)
+        spool = held.enter_context(private_spool_for(location))
+        try:
+            return await fetch(location, spool, QuietReporter(), cluster), backup
+        except UsageError as error:  # a wrong key and a damaged file look the same: only the sha256 tells them apart
+            if damaged := other_packed_file(backup, str(location), await _sha256(location, cluster)):
+                raise damaged from error
+            raise
+
+    async def bring_from_master() -> tuple[Located, Kept]:
         from orchestrator.app.cluster import open_cluster
 
         async with open_cluster(inventory, QuietReporter()) as cluster:
-            location, backup = await newest(inventory, policy, cluster)
-            return await fetch(location, spool, cluster.reporter, cluster), backup
+            return await bring(cluster)
 
-    with private_spool() as spool:
-        yield asyncio.run(bring())
+    with ExitStack() as held:
+        yield asyncio.run(bring(None) if policy.backups else bring_from_master())
+
+
+async def _sha256(location: Location, cluster: Cluster | None) -> str:
+    digest = hashlib.sha256()
+    async with open_location(location, cluster) as stored:
+        async for chunk in stored.chunks():
+            digest.update(chunk)
+    return digest.hexdigest()
 
 
 async def newest(inventory: Inventory, policy: BackupPolicy, cluster: Cluster | None = None) -> tuple[Location, Kept]:
-    """The newest good backup of a cluster; ``cluster`` is for one that a master has. Raises OrchestratorError."""
+    """The newest backup of a cluster; ``cluster`` is for one that a master has. Raises OrchestratorError, also if it is
+    incomplete."""
     if policy.backups:
-        return await newest_at(parse_location(policy.backups), inventory.cluster)
+        return await newest_at(parse_location(policy.backups), inventory.cluster, pick=very_newest_of)
     assert cluster is not None
-    return await latest_scheduled(cluster)
+    return await latest_scheduled(cluster, very_newest_of)
 
 
 def action_of(name: FleetAction) -> Action:

@@ -84,12 +84,13 @@ def fleet(
 
 def _labels(words: Sequence[str]) -> dict[str, str]:
     """Raises UsageError."""
-    found = {}
+    found: dict[str, str] = {}
     for word in words:
         key, mark, value = word.partition("=")
         if not mark:
             raise UsageError(f"invalid label {word!r} (expected for example stage=prod)")
-        found[key] = value
+        if found.setdefault(key, value) != value:
+            raise UsageError(f"no cluster has both {key}={found[key]} and {word}: type the command once for each")
     return found
 
 

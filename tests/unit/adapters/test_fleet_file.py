@@ -37,6 +37,23 @@ def test_files_folders_and_patterns(tmp_path: Path) -> None:
     assert (found[3].policy.keep, found[3].policy.max_age) == (3, 12 * 3600)
 
 
+def test_folder_without_inventories_stays_in_the_list(tmp_path: Path) -> None:
+    (tmp_path / "empty").mkdir()
+    found = load_fleet(written(tmp_path, "  - inventories: [empty, 'fl*.yml']\n"))
+    assert names(found, tmp_path) == ["empty/*.yml", "fl*.yml"]
+
+
+def test_inventory_with_two_spellings_is_one_cluster(tmp_path: Path) -> None:
+    (tmp_path / "link").symlink_to("lab")
+    found = load_fleet(written(tmp_path, "  - inventories: [lab, lab/../lab/x.yml, link, '**/x.yml']\n"))
+    assert names(found, tmp_path) == ["lab/x.yml"]
+
+
+def test_invalid_pattern_is_refused(tmp_path: Path) -> None:
+    with pytest.raises(UsageError, match="invalid pattern"):
+        load_fleet(written(tmp_path, "  - inventories: ['lab/**.yml']\n"))
+
+
 def test_labels_and_shards_choose(tmp_path: Path) -> None:
     found = load_fleet(written(tmp_path, "  - inventories: [lab]\n  - {inventories: ['.'], labels: {stage: prod}}\n"))
     assert names(choose_clusters(found, {"stage": "prod"}, ""), tmp_path) == ["prod-1.yml", "prod-2.yaml"]

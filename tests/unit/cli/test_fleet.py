@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import gzip
+import hashlib
 import json
 import os
 import signal
@@ -63,6 +65,40 @@ def test_whatever_is_wrong_with_a_cluster_is_its_line(snapshot: Path, tmp_path: 
     assert left(home) == []
     suite = Xml.parse(junit).getroot()
     assert (suite.get("tests"), suite.get("failures"), suite.get("errors")) == ("4", "1", "2")
+
+
+@pytest.mark.parametrize("action", ["verify", "rehearse"])
+def test_newest_backup_must_be_what_was_stored(snapshot: Path, tmp_path: Path, action: str) -> None:
+    names = ("cut", "cut-newest", "replaced", "packed")
+    file, content = make_fleet(tmp_path / "fleet", names, snapshot), snapshot.read_bytes()
+    cut, older, replaced, packed = (backup_of(file.parent, name) for name in names)
+    newest = older.with_name("cut-newest-20261123t000000z.db")
+    newest.with_suffix(".json").write_bytes(older.with_suffix(".json").read_bytes())
+    for path in (cut, newest):
+        path.unlink(missing_ok=True)
+        path.write_bytes(content[:8192])
+    change_facts(replaced, snapshot={"size_bytes": len(content), "sha256": "0" * 64})
+    packed.unlink()
+    small = gzip.compress(content)
+    packed.with_suffix(".db.gz").write_bytes(small[:-8] + bytes(8))
+    change_facts(
+        packed, packed={"size_bytes": len(small), "sha256": hashlib.sha256(small).hexdigest(), "ending": ".gz"}
+    )
+    words = argv(action, file, "--json", "--etcd", snapshots.BINARIES)
+    ended = subprocess.run(words, env=environment(tmp_path / "home"), capture_output=True, text=True, check=False)
+    assert {it["cluster"]: it["verdict"] for it in json.loads(ended.stdout)["clusters"]} == dict.fromkeys(names, "bad")
+    assert ended.returncode == 3
+
+
+def change_facts(backup: Path, **facts: object) -> None:
+    path = backup.with_suffix(".json")
+    path.write_text(json.dumps(json.loads(path.read_text()) | facts))
+
+
+def test_two_values_of_one_label_are_refused(snapshot: Path, tmp_path: Path) -> None:
+    words = argv("verify", make_fleet(tmp_path, ("a",), snapshot), "--label=stage=prod", "--label=stage=test")
+    ended = subprocess.run(words, capture_output=True, text=True, check=False)
+    assert (ended.returncode, "no cluster has both" in ended.stderr) == (64, True)
 
 
 @pytest.mark.slow

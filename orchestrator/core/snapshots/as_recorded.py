@@ -1,0 +1,35 @@
+"""Whether the newest backup of a cluster is what its facts file has recorded. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from orchestrator.core.snapshots.backups import Kept, newest_of
+from orchestrator.errors import NextStep, RefusedError
+
+
+def very_newest_of(found: Iterable[Kept], cluster: str, place: str, following: NextStep) -> Kept:
+    """Like ``newest_of``, but raises RefusedError if the newest backup is not good. A restore takes the one before it;
+    whoever asks how the backups are must learn of it."""
+    own = [it for it in found if not it.facts or it.facts.cluster == cluster]
+    newest = max(own, key=lambda it: (it.taken_at_s, not it.good), default=None)
+    if newest and not newest.good:
+        why = "its facts file is missing or damaged"
+        if newest.facts:
+            why = f"it has {newest.size_bytes:,} bytes, and was stored with {newest.facts.file.size_bytes:,}"
+        raise RefusedError(f"the newest backup is incomplete: {newest.file} in {place}: {why}", following)
+    return newest_of(own, cluster, place, following)
+
+
+def other_file(backup: Kept, address: str, sha256: str) -> RefusedError | None:
+    """What to raise if the snapshot with this sha256, unpacked, is not the one that was stored as that backup."""
+    return _other(address) if backup.facts and backup.facts.snapshot.sha256 != sha256 else None
+
+
+def other_packed_file(backup: Kept, address: str, sha256: str) -> RefusedError | None:
+    """The same for the file as it is stored: compressed or encrypted."""
+    return _other(address) if backup.facts and backup.facts.file.sha256 != sha256 else None
+
+
+def _other(address: str) -> RefusedError:
+    return RefusedError(f"{address} is not the file that was stored: its facts file has another sha256")
