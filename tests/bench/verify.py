@@ -1,7 +1,7 @@
 """`make bench-verify`: `fleet verify` of 60 small backups, against the same work one after the other in one process.
 
 The sum has no start of a program in it, and `fleet verify` has all of its own. On a busy machine only the ratio of
-processor time says something.
+processor time says something. At the end, `fleet rehearse` must find all 60 good.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from orchestrator.app.fleet_cluster import do_task
 from tests.bench.cluster import SNAPSHOTS
 from tests.bench.figures import INSTALLED
 from tests.fleets import make_fleet
-from tests.snapshots import make_snapshot
+from tests.snapshots import BINARIES, make_snapshot
 
 CLUSTERS, KEYS, VALUE_BYTES = 60, 10_000, 1000
 ROUNDS = int(os.environ.get("ROUNDS", "3"))
@@ -46,9 +46,9 @@ def one_by_one(file: Path) -> Spent:
     return Spent(time.monotonic() - began.clock_s, time.process_time() - began.processor_s)
 
 
-def fleet(file: Path) -> Spent:
+def fleet(file: Path, action: str = "verify", *options: str) -> Spent:
     """The whole command, with its processes."""
-    argv = [sys.executable, "-m", "orchestrator", "fleet", "verify", str(file), "--quiet"]
+    argv = [sys.executable, "-m", "orchestrator", "fleet", action, str(file), "--quiet", *options]
     began = Spent(time.monotonic(), _of_children_s())
     subprocess.run(argv, check=True, stdout=subprocess.DEVNULL, env=INSTALLED)
     return Spent(time.monotonic() - began.clock_s, _of_children_s() - began.processor_s)
@@ -70,10 +70,12 @@ def main() -> int:
         file = make_fleet(Path(folder), (f"cluster-{number}" for number in range(CLUSTERS)), snapshot)
         fleet(file)  # compiles the program, as its installation does
         rounds = [(one_by_one(file), fleet(file)) for _ in range(ROUNDS)]  # by turns: the machine may be busy
+        rehearsed = fleet(file, "rehearse", "--etcd", str(BINARIES))
     alone, together = map(middle, zip(*rounds, strict=True))
     print(f"{CLUSTERS} backups of {snapshot.stat().st_size / 1e6:.0f} MB; medians of {ROUNDS} rounds")
     print(f"one after the other: {alone.clock_s:.1f} s, {alone.processor_s:.1f} s of a processor")
     print(f"fleet verify: {together.clock_s:.1f} s, {together.processor_s:.1f} s of {processors} processors")
+    print(f"fleet rehearse, one round: {rehearsed.clock_s:.1f} s, {rehearsed.processor_s:.1f} s of processors")
     print(f"\nratio fleet-verify: {together.clock_s * processors / alone.clock_s:.2f} (goal {GOAL})")
     print(f"ratio fleet-verify-processor: {together.processor_s / alone.processor_s:.2f} (goal {GOAL})")
     print(f"load average {os.getloadavg()[0]:.1f}")
