@@ -8,13 +8,14 @@ from pathlib import Path
 from typing import Any
 
 from orchestrator.adapters.kubernetes_schema import read_schema
-from orchestrator.adapters.snapshot_file import open_keys
+from orchestrator.adapters.snapshot_file import open_keys, open_snapshot
 from orchestrator.app.located import reading
 from orchestrator.core.cost.comparison import Comparison
 from orchestrator.core.model.cost import ResourceCost
 from orchestrator.core.report.objects import ChangedObject
 from orchestrator.core.snapshots.differences import written_differences
 from orchestrator.core.snapshots.objects import (
+    MASKED,
     are_written_for,
     for_apply,
     has_ended,
@@ -23,11 +24,15 @@ from orchestrator.core.snapshots.objects import (
     resource_named,
     services_with_selector,
 )
-from orchestrator.errors import UsageError
+from orchestrator.core.snapshots.recovery import NAMESPACES, place_of
+from orchestrator.core.text import with_advice
+from orchestrator.errors import RefusedError, UsageError
 from orchestrator.etcd.keyindex import KeyIndex
 from orchestrator.etcd.live import value_of
 from orchestrator.etcd.objects import ObjectError
 from orchestrator.etcd.registry import ObjectKey, read_key
+from orchestrator.etcd.schema import UnknownField
+from orchestrator.etcd.snapshot import SnapshotError
 from orchestrator.etcd.store import Store, Stored, checksum
 from orchestrator.ports import Reporter
 
@@ -50,7 +55,7 @@ class Found:
 
     key: ObjectKey
     value: dict[str, Json]
-    unknown: tuple[str, ...] = ()
+    unknown: tuple[UnknownField, ...] = ()
     fault: str = ""
 
 
@@ -58,6 +63,15 @@ def open_store(path: Path, reporter: Reporter) -> Store:
     """Read the keys of a snapshot, with progress. Raises UsageError, or RefusedError if it cannot be read."""
     with reading(path, reporter) as progress:
         return Store(open_keys(path, progress))
+
+
+def open_intact_store(path: Path, reporter: Reporter, *, allow_unhashed: bool) -> Store:
+    """The same, for objects that go into a cluster. Raises RefusedError also if the file is not intact."""
+    try:
+        with reading(path, reporter) as progress:
+            return Store(open_snapshot(path, allow_unhashed=allow_unhashed, progress=progress).keys)
+    except SnapshotError as error:
+        raise RefusedError(with_advice(error.message, "without another backup, try `snapshot get`")) from error
 
 
 def wanted_of(store: Store, text: str, namespace: str) -> Wanted:
@@ -80,6 +94,11 @@ def find(store: Store, wanted: Wanted) -> list[Stored]:
     return found
 
 
+def with_namespace(store: Store, stored: list[Stored], namespace: str) -> list[Stored]:
+    """The objects of a namespace with the Namespace itself, in the order in which they can be created."""
+    return sorted((*store.find(NAMESPACES, "", namespace), *stored), key=lambda it: place_of(it.key))
+
+
 def read(stored: list[Stored], *, secrets: bool) -> Iterator[Found]:
     """The objects as the API shows them; without ``secrets``, the values of Secrets are masked."""
     schema = read_schema()
@@ -91,7 +110,9 @@ def read(stored: list[Stored], *, secrets: bool) -> Iterator[Found]:
             continue
         metadata = {**(value.get("metadata") or {}), "resourceVersion": str(it.revision)}
         value = {**value, "metadata": metadata}
-        yield Found(it.key, value if secrets else masked(value), unknown)
+        if not secrets and value.get("kind") == "Secret":
+            value, unknown = masked(value), tuple(UnknownField(field.path, (MASKED,)) for field in unknown)
+        yield Found(it.key, value, unknown)
 
 
 def applicable(found: Iterable[Found]) -> Iterator[Found]:
@@ -121,23 +142,27 @@ def compare_values(
 ) -> Iterator[ChangedObject]:
     """The fields that differ in each changed object of ``rows``, the result of ``compare``."""
     keys = [
-        ObjectKey(row.resource, row.namespace, name.removeprefix(f"{row.namespace}/"))
+        ObjectKey(row.resource, row.namespace, name.removeprefix(f"{row.namespace}/") if row.namespace else name)
         for row in rows
         for name in row.changed.names
     ]
-    before, after = (_read_all(store, frozenset(keys)) for store in (old, new))
+    before, after = (_read_all(store, new.prefix, frozenset(keys)) for store in (old, new))
     for key in keys:
         one, other = before[key], after[key]
         names = key._asdict()
         if fault := one.fault or other.fault:
             yield ChangedObject(**names, fault=fault)
         else:
-            fields = written_differences(one.value, other.value, show_secrets=show_secrets)
+            fields = written_differences(_whole(one), _whole(other), show_secrets=show_secrets)
             yield ChangedObject(**names, fields=fields)
 
 
-def _read_all(store: Store, keys: frozenset[ObjectKey]) -> dict[ObjectKey, Found]:
-    chosen = _Chosen(store.prefix, keys)
+def _whole(found: Found) -> dict[str, Json]:
+    return {**found.value, "(unknown)": {it.path: list(it.values) for it in found.unknown}}
+
+
+def _read_all(store: Store, prefix: bytes, keys: frozenset[ObjectKey]) -> dict[ObjectKey, Found]:
+    chosen = _Chosen(prefix, keys)
     store.read(chosen)
     return {it.key: it for it in read(chosen.found, secrets=True)}
 

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 from urllib.parse import quote
@@ -38,7 +38,7 @@ from orchestrator.core.timeouts import EARLY_POLL_S, EARLY_S
 from orchestrator.errors import HaltedError, OrchestratorError, RefusedError, UsageError, again
 from orchestrator.etcd.api_groups import NOT_SERVED, served_as
 from orchestrator.etcd.registry import ObjectKey
-from orchestrator.etcd.store import Store
+from orchestrator.etcd.store import Store, Stored
 from orchestrator.ports import ApiServer, Clock, Reporter
 
 Values = dict[ObjectKey, Mapping[str, Any]]
@@ -57,14 +57,17 @@ class Wanted:
     labels: str = ""
     replaces: bool = False
     empty_volumes: bool = False
+    allow_unhashed: bool = False
 
 
 async def plan_recovery(api: ApiServer, snapshot: Path, wanted: Wanted, reporter: Reporter) -> Recovery:
     """Compare the objects with the live ones, and have the API server rehearse each write. Changes nothing.
 
-    Raises UsageError if the snapshot has no such object, RefusedError if a namespace is being deleted.
+    Raises UsageError if the snapshot has no such object, RefusedError if it is not intact or a namespace is being
+    deleted.
     """
-    planning = _Planning(api, objects.open_store(snapshot, reporter), wanted, reporter)
+    store = objects.open_intact_store(snapshot, reporter, allow_unhashed=wanted.allow_unhashed)
+    planning = _Planning(api, store, wanted, reporter)
     chosen, others = planning.choose()
     reporter.note(f"asking the API server about {count(len(chosen), 'object')}")
     first = await planning.first(chosen)
@@ -72,7 +75,9 @@ async def plan_recovery(api: ApiServer, snapshot: Path, wanted: Wanted, reporter
     items = await planning.compare(chosen, missing)
     items = [*first, *await planning.with_volumes(items)]
     ordered = in_order((*items, *others))
-    return Recovery(ordered, await _rehearse(api, ordered, missing))
+    whole = (it.key for it in ordered if it.fate in (Fate.CREATE, Fate.REPLACE))
+    unknown = {key: paths for key in whole if (paths := planning.unknown.get(key))}
+    return Recovery(ordered, await _rehearse(api, ordered, missing), unknown)
 
 
 @dataclass(slots=True)
@@ -81,13 +86,14 @@ class _Planning:
     store: Store
     wanted: Wanted
     reporter: Reporter
+    unknown: dict[ObjectKey, tuple[str, ...]] = field(default_factory=dict)
 
     def choose(self) -> tuple[Values, list[Item]]:
         """The objects to bring back, and those that are not: the cluster makes them again, or nobody can read them."""
         chosen, others = Values(), list[Item]()
         matches = parse_selector(self.wanted.labels)
         asked = objects.wanted_of(self.store, self.wanted.what, self.wanted.namespace)
-        for it in objects.read(objects.find(self.store, asked), secrets=True):
+        for it in self._read(objects.find(self.store, asked)):
             is_meant = it.fault or matches((it.value.get("metadata") or {}).get("labels") or {})
             if not is_meant or (it.key.resource in NOT_SERVED and not asked.resource):
                 continue
@@ -95,9 +101,6 @@ class _Planning:
                 others.append(Item(it.key, Fate.UNREADABLE, it.fault or "no known API serves it"))
             else:
                 chosen[it.key] = it.value
-                if it.unknown:
-                    fields = ", ".join(it.unknown)
-                    self.reporter.note(f"{it.key.resource} {it.key.full_name}: not recovered: fields {fields}")
         if asked.resource == NAMESPACES and asked.name:
             self.reporter.note(f"this is the Namespace alone: `-n {asked.name}` brings back what is in it")
         if not chosen and not others:
@@ -157,7 +160,13 @@ class _Planning:
     def _stored(self, *resources: str) -> Values:
         """All readable objects of these resources in the snapshot."""
         found = [it for resource in resources for it in self.store.find(resource)]
-        return {it.key: it.value for it in objects.read(found, secrets=False) if not it.fault}
+        return {it.key: it.value for it in self._read(found) if not it.fault}
+
+    def _read(self, stored: list[Stored]) -> Iterator[objects.Found]:
+        """Remembers the unknown fields of each object. A status is not recovered anyway."""
+        for it in objects.read(stored, secrets=True):
+            self.unknown[it.key] = tuple(path for path, _ in it.unknown if not path.startswith("status."))
+            yield it
 
 
 async def _rehearse(api: ApiServer, items: Sequence[Item], missing: set[str]) -> dict[ObjectKey, str]:

@@ -3,16 +3,20 @@
 from __future__ import annotations
 
 import sys
-from typing import Annotated, Any
+from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
 from orchestrator.cli import options
 from orchestrator.cli.complete import one_of
-from orchestrator.cli.exit import print_json, run_alone
+from orchestrator.cli.exit import print_json, run_alone, warn
 from orchestrator.cli.session import read_alone
 from orchestrator.cli.snapshot import File, snapshot_app
 from orchestrator.errors import RefusedError, UsageError, program
+
+if TYPE_CHECKING:
+    from orchestrator.app.objects import Found
+    from orchestrator.etcd.store import Stored
 
 Namespace = Annotated[str, typer.Option("-n", "--namespace", metavar="NAME", help="Only objects of this namespace.")]
 FORMS = ("yaml", "json", "raw")
@@ -79,7 +83,6 @@ def get(
     Example: orchestrator snapshot get backup.db -n shop --for-apply
     """
     from orchestrator.app import objects
-    from orchestrator.core.text import count, few, one_per_line
 
     def work() -> None:
         if out not in FORMS:
@@ -95,23 +98,12 @@ def get(
                     raise UsageError("this is a Secret: add --show-secrets")
                 _print_raw([it.value for it in stored])
                 return
-            if for_apply and not show_secrets:
-                secrets = [it for it in stored if it.key.resource == "secrets"]
-                stored = [it for it in stored if it.key.resource != "secrets"]
-                if secrets:
-                    reporter.note(f"{count(len(secrets), 'Secret')} left out: add --show-secrets")
-            found = objects.read(stored, secrets=show_secrets)
-            values, faults = [], []
-            for it in objects.applicable(found) if for_apply else found:
-                if it.fault:
-                    faults.append(f"{it.key.resource} {it.key.full_name}: {it.fault}")
-                    continue
-                values.append(it.value)
-                if it.unknown:
-                    reporter.note(f"{it.key.resource} {it.key.full_name}: not shown: fields {', '.join(it.unknown)}")
-        _print_values(values, out)
-        if faults:
-            raise RefusedError(one_per_line(f"cannot read {count(len(faults), 'object')}", few(faults)))
+            if for_apply and not what:
+                stored = objects.with_namespace(store, stored, namespace)
+        if for_apply and not show_secrets:
+            stored = _without_secrets(stored)
+        found = objects.read(stored, secrets=show_secrets)
+        _print_found(list(objects.applicable(found) if for_apply else found), out)
 
     run_alone(work)
 
@@ -123,16 +115,35 @@ def _print_raw(values: list[bytes]) -> None:
     sys.stdout.buffer.flush()
 
 
-def _print_values(values: list[dict[str, Any]], form: str) -> None:
-    from orchestrator.adapters.yaml import write_yaml
+def _without_secrets(stored: list[Stored]) -> list[Stored]:
+    from orchestrator.core.text import count
 
-    if form == "yaml":
-        print("---\n".join(write_yaml(value) for value in values), end="", flush=True)
-        return
+    others = [it for it in stored if it.key.resource != "secrets"]
+    if number := len(stored) - len(others):
+        warn(f"{count(number, 'Secret')} left out: add --show-secrets")
+    return others
+
+
+def _print_found(found: list[Found], form: str) -> None:
+    """Print the objects that can be read. Raises RefusedError for the others."""
     import json
 
-    whole: Any = values[0] if len(values) == 1 else {"apiVersion": "v1", "kind": "List", "items": values}
-    print(json.dumps(whole, indent=2, sort_keys=True, ensure_ascii=False), flush=True)
+    from orchestrator.adapters.yaml import write_yaml
+    from orchestrator.core.report.objects import unknown_comments
+    from orchestrator.core.text import count, few, one_per_line
+
+    good = [it for it in found if not it.fault]
+    if form == "yaml":
+        print("---\n".join(unknown_comments(it.unknown) + write_yaml(it.value) for it in good), end="", flush=True)
+    else:
+        values = [it.value for it in good]
+        whole: Any = values[0] if len(values) == 1 else {"apiVersion": "v1", "kind": "List", "items": values}
+        print(json.dumps(whole, indent=2, sort_keys=True, ensure_ascii=False), flush=True)
+    for it in good:
+        if paths := ", ".join(field.path for field in it.unknown):
+            warn(f"{it.key.resource} {it.key.full_name}: unknown fields, only as comments in YAML: {paths}")
+    if faults := [f"{it.key.resource} {it.key.full_name}: {it.fault}" for it in found if it.fault]:
+        raise RefusedError(one_per_line(f"cannot read {count(len(faults), 'object')}", few(faults)))
 
 
 @snapshot_app.command("diff")
@@ -141,6 +152,7 @@ def diff(
     new: File,
     values: Annotated[bool, typer.Option("--values", help="Show also which fields have changed, and how.")] = False,
     show_secrets: Annotated[bool, typer.Option("--show-secrets", help="Show the values of Secrets.")] = False,
+    inventory: options.FileInventory = None,
     identity: options.Identity = None,
     as_json: options.Json = False,
     quiet: options.Quiet = False,
@@ -155,7 +167,10 @@ def diff(
     from orchestrator.core.report.objects import change_lines, changes_json
 
     def work() -> None:
-        with read_alone(old, None, quiet=quiet) as (one, _), read_alone(new, None, quiet=quiet) as (other, reporter):
+        with (
+            read_alone(old, inventory, quiet=quiet) as (one, _),
+            read_alone(new, inventory, quiet=quiet) as (other, reporter),
+        ):
             before, after = objects.open_store(one.path, reporter), objects.open_store(other.path, reporter)
             rows = objects.compare(before, after)
             inside = rows if values else ()

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import signal
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
@@ -13,7 +13,7 @@ import typer
 from orchestrator.cli import options
 from orchestrator.cli.complete import one_of
 from orchestrator.cli.confirm import confirm_name, refuse_other_name
-from orchestrator.cli.exit import fail, print_json, run_alone, run_command
+from orchestrator.cli.exit import fail, print_json, run_alone, run_command, warn
 from orchestrator.cli.session import opened, read_alone, with_snapshot
 from orchestrator.errors import InterruptedRunError, UsageError, again
 
@@ -55,6 +55,7 @@ def recover(
     dry_run: Annotated[bool, typer.Option("--dry-run", help="Show the plan and exit.")] = False,
     out: Output = "",
     show_secrets: Annotated[bool, typer.Option("--show-secrets", help="With -o: print Secrets, too.")] = False,
+    override: options.Override = None,
     confirm: options.Confirm = None,
     identity: options.Identity = None,
     as_json: options.Json = False,
@@ -71,9 +72,8 @@ def recover(
         fail(UsageError("name an object, a kind, a namespace with -n, or labels with -l"), None)
     if out not in ("", "yaml") or (out and (as_json or replaces)):
         fail(UsageError("-o takes yaml, and goes with neither --json nor --replace"), None)
-    asked = _Asked(
-        Wanted(what, namespace, labels, replaces, empty_volumes), confirm, dry_run, as_json, bool(out), show_secrets
-    )
+    wanted = Wanted(what, namespace, labels, replaces, empty_volumes, "unhashed" in (override or ()))
+    asked = _Asked(wanted, confirm, dry_run, as_json, bool(out), show_secrets)
 
     async def through_master() -> None:
         from orchestrator.app.api_servers import find_api
@@ -87,7 +87,7 @@ def recover(
 
         from orchestrator.adapters.kubectl import Kubectl
 
-        with read_alone(snapshot, None, quiet=quiet) as (source, reporter), Kubectl(file) as api:
+        with read_alone(snapshot, inventory, quiet=quiet) as (source, reporter), Kubectl(file) as api:
             refuse_other_name(api.cluster, confirm)
             asyncio.run(_recover(api, api.cluster, source, reporter, asked))
 
@@ -130,13 +130,17 @@ async def _recover(api: ApiServer, name: str, source: Located, reporter: Reporte
     from orchestrator.adapters.screen.reporters import stderr, stdout
     from orchestrator.app.recovery import carry_out, plan_recovery, recovery_error
     from orchestrator.core.report.recovery import recovery_json, recovery_lines, result_lines
+    from orchestrator.core.snapshots.recovery import WRITTEN
 
     made = await plan_recovery(api, source.path, asked.wanted, reporter)
     lines, failed = tuple(recovery_lines(source.address, name, made)), None
     if asked.as_yaml:
         with reporter.aside():
             print_pairs(stderr(), lines)
-        _print_manifests(made, reporter, secrets=asked.show_secrets)
+            _print_manifests(made, secrets=asked.show_secrets)
+        others = tuple(it for it in made.items if it.fate not in WRITTEN)  # no exit code may say that it has written
+        if error := recovery_error(replace(made, items=others), {}):
+            raise error
         return
     if made.written and not asked.dry_run:
         with reporter.aside():
@@ -152,7 +156,7 @@ async def _recover(api: ApiServer, name: str, source: Located, reporter: Reporte
         raise error
 
 
-def _print_manifests(made: Recovery, reporter: Reporter, *, secrets: bool) -> None:
+def _print_manifests(made: Recovery, *, secrets: bool) -> None:
     """Print the objects that are missing in the cluster, for `kubectl apply` or Git."""
     from orchestrator.adapters.yaml import write_yaml
     from orchestrator.core.snapshots.recovery import Fate
@@ -160,10 +164,9 @@ def _print_manifests(made: Recovery, reporter: Reporter, *, secrets: bool) -> No
     values = []
     for it in made.written:
         if it.fate is Fate.RECONNECT:
-            reporter.note(f"volume {it.key.name} is Released: delete `uid` in its `claimRef`, or run this without -o")
+            warn(f"volume {it.key.name} is Released: delete `uid` in its `claimRef`, or run this without -o")
         elif it.key.resource == "secrets" and not secrets:
-            reporter.note(f"Secret {it.key.full_name} left out: add --show-secrets")
+            warn(f"Secret {it.key.full_name} left out: add --show-secrets")
         else:
             values.append(dict(it.value))
-    with reporter.aside():
-        print("---\n".join(map(write_yaml, values)), end="", flush=True)
+    print("---\n".join(map(write_yaml, values)), end="", flush=True)

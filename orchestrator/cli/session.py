@@ -92,8 +92,7 @@ def read_alone(snapshot: str, inventory: Path | None, *, quiet: bool) -> Iterato
     from orchestrator.core.snapshots.locations import Local, OnHost, parse_location
 
     location = parse_location(snapshot)
-    if isinstance(location, OnHost):
-        inventory = inventory or Path(HERE)
+    inventory = (inventory or Path(HERE)) if isinstance(location, OnHost) else None
     if isinstance(location, Local):
         refuse_missing(Path(location.path))
     found = in_place(location)

@@ -36,11 +36,19 @@ class Field(NamedTuple):
     kind: str
 
 
+class UnknownField(NamedTuple):
+    """A field that the table does not have, as `spec.NUMBER`. ``values`` are numbers, or bytes in base64: one for each
+    time that it is there."""
+
+    path: str
+    values: tuple[int | str, ...]
+
+
 class Decoded(NamedTuple):
-    """An object as JSON has it. ``unknown`` are fields that the table does not have, as `spec.NUMBER`."""
+    """An object as JSON has it, and the fields that JSON cannot have because their names are not known."""
 
     value: dict[str, Json]
-    unknown: tuple[str, ...] = ()
+    unknown: tuple[UnknownField, ...] = ()
 
 
 class Schema:
@@ -56,7 +64,7 @@ class Schema:
             raise ObjectError(f"the object is encrypted at rest: {' '.join(encryption).strip()}")
         if not value.startswith(PREFIX):
             found = _json(value)
-            if not isinstance(found, dict):
+            if not isinstance(found, dict) or not isinstance(found.get("metadata") or {}, dict):
                 raise ObjectError("the value is not an object of Kubernetes")
             return Decoded(found)
         try:
@@ -70,7 +78,8 @@ class Schema:
             found = reading.struct(struct_name, wire.nested(unknown, 2), "")
         except (wire.WireError, struct.error, OverflowError) as error:
             raise ObjectError(f"the object is damaged: {error}") from error
-        return Decoded({"apiVersion": version, "kind": kind, **found}, tuple(reading.unknown))
+        others = tuple(UnknownField(path, tuple(values)) for path, values in reading.unknown.items())
+        return Decoded({"apiVersion": version, "kind": kind, **found}, others)
 
     def fields(self, name: str) -> Mapping[int, Field]:
         """Return the fields of a struct by number; parsed when they are needed first."""
@@ -88,7 +97,7 @@ class _Reading:
     def __init__(self, schema: Schema) -> None:
         self._schema = schema
         self._depth = 0
-        self.unknown: list[str] = []
+        self.unknown: dict[str, list[int | str]] = {}
 
     def struct(self, name: str, message: memoryview, path: str) -> dict[str, Json]:
         fields = self._schema.fields(name)
@@ -96,8 +105,9 @@ class _Reading:
         for number, value in wire.fields(message):
             if number in fields:
                 values.setdefault(number, []).append(value)
-            elif (where := f"{path}{number}") not in self.unknown:
-                self.unknown.append(where)
+            else:
+                kept = value if isinstance(value, int) else b64encode(value).decode()
+                self.unknown.setdefault(f"{path}{number}", []).append(kept)
         found: dict[str, Json] = {}
         for number, field in fields.items():
             given = values.get(number)

@@ -13,6 +13,9 @@ from orchestrator.core.report.cost import MARKS
 from orchestrator.core.snapshots.differences import FieldChange
 from orchestrator.core.text import harmless, printable
 from orchestrator.etcd.frozen import Frozen
+from orchestrator.etcd.objects import encryption_of
+from orchestrator.etcd.registry import ObjectKey
+from orchestrator.etcd.schema import UnknownField
 from orchestrator.etcd.store import Stored
 
 
@@ -32,12 +35,13 @@ class ResourcesDocument(Document):
 
 
 class ObjectEntry(Frozen):
-    """The name of an object, and the revision that wrote it last."""
+    """The name of an object, the revision that wrote it last, and whether it is encrypted at rest."""
 
     resource: str
     namespace: str
     name: str
     revision: int
+    is_encrypted: bool
 
 
 class ObjectsDocument(Document):
@@ -74,10 +78,16 @@ def count_rows(counts: Mapping[tuple[str, str], int], namespace: str = "") -> It
 
 
 def object_rows(found: Iterable[Stored]) -> Iterator[tuple[str, ...]]:
-    """A row for each object, with the revision that wrote it last."""
-    yield "object", "namespace", "revision"
+    """A row for each object, with the revision that wrote it last, and the key that encrypts it at rest."""
+    yield "object", "namespace", "revision", "encrypted"
     for it in found:
-        yield f"{it.key.resource}/{it.key.name}", it.key.namespace or "-", str(it.revision)
+        key = printable(" ".join(encryption_of(it.value) or "-"))
+        yield f"{it.key.resource}/{it.key.name}", it.key.namespace or "-", str(it.revision), key
+
+
+def unknown_comments(fields: Iterable[UnknownField]) -> str:
+    """Lines of YAML that keep the fields of a newer Kubernetes for people: no API server takes them without names."""
+    return "".join(f"# unknown field {it.path}: {json.dumps(it.values)}\n" for it in fields)
 
 
 def counts_json(counts: Mapping[tuple[str, str], int], namespace: str = "") -> ResourcesDocument:
@@ -93,7 +103,7 @@ def counts_json(counts: Mapping[tuple[str, str], int], namespace: str = "") -> R
 def objects_json(found: Iterable[Stored]) -> ObjectsDocument:
     """The names of objects, each with the revision that wrote it last."""
     rows = (
-        ObjectEntry(resource=it.key.resource, namespace=it.key.namespace, name=it.key.name, revision=it.revision)
+        ObjectEntry(**it.key._asdict(), revision=it.revision, is_encrypted=bool(encryption_of(it.value)))
         for it in found
     )
     return ObjectsDocument(objects=tuple(rows))
@@ -101,7 +111,7 @@ def objects_json(found: Iterable[Stored]) -> ObjectsDocument:
 
 def change_lines(rows: Sequence[ResourceCost], changed: Iterable[ChangedObject] = ()) -> Iterator[str]:
     """`+ configmaps shop/cart`, a line for each object that differs, and below it one for each of its fields."""
-    below = {(it.resource, f"{it.namespace}/{it.name}".lstrip("/")): it for it in changed}
+    below = {(it.resource, ObjectKey(it.resource, it.namespace, it.name).full_name): it for it in changed}
     for row in rows:
         for change, mark in MARKS.items():
             for name in row.of(change).names:

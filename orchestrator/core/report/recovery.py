@@ -15,7 +15,8 @@ from orchestrator.etcd.registry import ObjectKey
 
 
 class RecoveredObject(Frozen):
-    """An object and its fate. ``refused`` is why the API server would refuse it, ``failed`` why it did."""
+    """An object and its fate. ``refused`` is why the API server would refuse it, ``failed`` why it did. It is written
+    without its ``unknown_fields``."""
 
     resource: str
     namespace: str
@@ -24,6 +25,7 @@ class RecoveredObject(Frozen):
     why: str
     refused: str
     failed: str
+    unknown_fields: tuple[str, ...]
 
 
 class RecoveryDocument(Document):
@@ -60,9 +62,17 @@ def recovery_lines(snapshot: str, cluster: str, made: Recovery) -> Iterator[tupl
         if items:
             yield label, words.format(count(len(items), "object"))
             yield from (("", line) for line in ([] if fate in _SHORT else _names(items)))
+    yield from _incomplete(made.unknown)
     if made.refused:
         yield "refused", f"the API server would refuse {count(len(made.refused), 'object')}"
         yield from (("", line) for line in few(tuple(_reasons(made.refused))))
+
+
+def _incomplete(unknown: Mapping[ObjectKey, tuple[str, ...]]) -> Iterator[tuple[str, str]]:
+    if unknown:
+        yield "incomplete", f"{count(len(unknown), 'object')}, without fields that this program does not know"
+        fields = {key: ", ".join(paths) for key, paths in unknown.items()}
+        yield from (("", line) for line in few(tuple(_reasons(fields))))
 
 
 def _names(items: Sequence[Item]) -> Iterator[str]:
@@ -87,6 +97,7 @@ def result_lines(made: Recovery, failed: Mapping[ObjectKey, str]) -> Iterator[tu
     """How it ended."""
     done = len(made.written) - len(failed)
     yield "recovered", f"{done:,} of {count(len(made.written), 'object')}"
+    yield from _incomplete({key: paths for key, paths in made.unknown.items() if key not in failed})
     yield from (("failed", line) for line in few(tuple(_reasons(failed))))
 
 
@@ -103,6 +114,7 @@ def recovery_json(
             why=it.why,
             refused=made.refused.get(it.key, ""),
             failed=(failed or {}).get(it.key, ""),
+            unknown_fields=made.unknown.get(it.key, ()),
         )
         for it in made.items
     )

@@ -65,10 +65,12 @@ class Item:
 
 @dataclass(frozen=True, slots=True)
 class Recovery:
-    """What happens to each object, in order. ``refused`` says which writes the API server would refuse, and why."""
+    """What happens to each object, in order. ``refused`` says which writes the API server would refuse, and why.
+    ``unknown`` are the fields of a newer Kubernetes that objects are written without."""
 
     items: tuple[Item, ...]
     refused: Mapping[ObjectKey, str]
+    unknown: Mapping[ObjectKey, tuple[str, ...]] = field(default_factory=dict)
 
     @property
     def written(self) -> tuple[Item, ...]:
@@ -80,7 +82,12 @@ def in_order(items: Iterable[Item]) -> tuple[Item, ...]:
     """The items in the order in which they are written, one for each object. A volume may be wanted itself and by its
     claim: then it must be reconnected."""
     each = {it.key: it for it in sorted(items, key=lambda it: it.fate is Fate.RECONNECT)}.values()
-    return tuple(sorted(each, key=lambda it: (_RANKS.get(it.key.resource.partition(".")[0], _RANKS["*"]), it.key)))
+    return tuple(sorted(each, key=lambda it: place_of(it.key)))
+
+
+def place_of(key: ObjectKey) -> tuple[int, ObjectKey]:
+    """Sorts objects into the order in which they can be created."""
+    return _RANKS.get(key.resource.partition(".")[0], _RANKS["*"]), key
 
 
 def parents(keys: Iterable[ObjectKey]) -> frozenset[ObjectKey]:

@@ -47,7 +47,8 @@ def test_fields_of_a_newer_kubernetes_are_told() -> None:
     older = Schema({"v1 Node": "Node"}, {"Node": ["1 metadata o Meta"], "Meta": ["1 name o string"]})
     found = older.decode(node_bytes("cp-1", True, MOMENT, "uid-1"))
     assert found.value == {"apiVersion": "v1", "kind": "Node", "metadata": {"name": "cp-1"}}
-    assert found.unknown == ("2", "3", "metadata.3", "metadata.5")
+    assert [it.path for it in found.unknown] == ["2", "3", "metadata.3", "metadata.5"]
+    assert found.unknown[-1].values == ("dWlkLTE=",)
 
 
 @pytest.mark.parametrize(
@@ -55,6 +56,7 @@ def test_fields_of_a_newer_kubernetes_are_told() -> None:
     [
         (b"k8s:enc:aescbc:v1:key1:\0\1", "encrypted at rest: aescbc key1"),
         (object_bytes("example.com/v1", "Widget", "", "x", ""), "example.com/v1 Widget is not a kind"),
+        (b'{"metadata": "text"}', "not an object of Kubernetes"),
         (b"{", "JSON in it that cannot be read"),
         (PREFIX + b"\x0a\xff", "damaged"),
     ],
