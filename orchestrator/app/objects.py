@@ -1,4 +1,4 @@
-"""`snapshot ls`, `get` and `diff`: the Kubernetes objects of a snapshot, without etcd and without a cluster."""
+"""`snapshot ls` and `get`: the Kubernetes objects of a snapshot, without etcd and without a cluster."""
 
 from __future__ import annotations
 
@@ -10,10 +10,6 @@ from typing import Any
 from orchestrator.adapters.kubernetes_schema import read_schema
 from orchestrator.adapters.snapshot_file import open_keys, open_snapshot
 from orchestrator.app.located import reading
-from orchestrator.core.cost.comparison import Comparison
-from orchestrator.core.model.cost import ResourceCost
-from orchestrator.core.report.objects import ChangedObject
-from orchestrator.core.snapshots.differences import written_differences
 from orchestrator.core.snapshots.objects import (
     MASKED,
     are_written_for,
@@ -27,13 +23,11 @@ from orchestrator.core.snapshots.objects import (
 from orchestrator.core.snapshots.recovery import NAMESPACES, place_of
 from orchestrator.core.text import with_advice
 from orchestrator.errors import RefusedError, UsageError
-from orchestrator.etcd.keyindex import KeyIndex
-from orchestrator.etcd.live import value_of
 from orchestrator.etcd.objects import ObjectError
-from orchestrator.etcd.registry import ObjectKey, read_key
+from orchestrator.etcd.registry import ObjectKey
 from orchestrator.etcd.schema import UnknownField
 from orchestrator.etcd.snapshot import SnapshotError
-from orchestrator.etcd.store import Store, Stored, checksum
+from orchestrator.etcd.store import Store, Stored
 from orchestrator.ports import Reporter
 
 Json = Any
@@ -126,75 +120,3 @@ def applicable(found: Iterable[Found]) -> Iterator[Found]:
             is_made_again(it.key.resource, it.value) or are_written_for(it.value, services) or has_ended(it.value)
         ):
             yield Found(it.key, for_apply(it.value), it.unknown)
-
-
-def compare(before: Store, after: Store) -> tuple[ResourceCost, ...]:
-    """What was created, changed and deleted from one snapshot to the other."""
-    index = _Contents()
-    before.read(index)
-    comparison = Comparison(index.keys, after.prefix.decode("utf-8", "replace"), 0, every_name=True)
-    after.read(_Against(comparison))
-    return comparison.result(0)[1]
-
-
-def compare_values(
-    old: Store, new: Store, rows: Iterable[ResourceCost], *, show_secrets: bool
-) -> Iterator[ChangedObject]:
-    """The fields that differ in each changed object of ``rows``, the result of ``compare``."""
-    keys = [
-        ObjectKey(row.resource, row.namespace, name.removeprefix(f"{row.namespace}/") if row.namespace else name)
-        for row in rows
-        for name in row.changed.names
-    ]
-    before, after = (_read_all(store, new.prefix, frozenset(keys)) for store in (old, new))
-    for key in keys:
-        one, other = before[key], after[key]
-        names = key._asdict()
-        if fault := one.fault or other.fault:
-            yield ChangedObject(**names, fault=fault)
-        else:
-            fields = written_differences(_whole(one), _whole(other), show_secrets=show_secrets)
-            yield ChangedObject(**names, fields=fields)
-
-
-def _whole(found: Found) -> dict[str, Json]:
-    return {**found.value, "(unknown)": {it.path: list(it.values) for it in found.unknown}}
-
-
-def _read_all(store: Store, prefix: bytes, keys: frozenset[ObjectKey]) -> dict[ObjectKey, Found]:
-    chosen = _Chosen(prefix, keys)
-    store.read(chosen)
-    return {it.key: it for it in read(chosen.found, secrets=True)}
-
-
-class _Chosen:
-    """Consumer that copies the objects of these keys."""
-
-    def __init__(self, prefix: bytes, keys: frozenset[ObjectKey]) -> None:
-        self._prefix, self._keys = prefix, keys
-        self.found: list[Stored] = []
-
-    def add(self, user_key: bytes, pair: memoryview, revision: int) -> None:
-        key = read_key(self._prefix, user_key)
-        if key in self._keys:
-            self.found.append(Stored(key, value_of(pair), revision))
-
-
-class _Contents:
-    """Consumer that remembers a checksum of each key's value."""
-
-    def __init__(self) -> None:
-        self.keys = KeyIndex()
-
-    def add(self, user_key: bytes, pair: memoryview, _revision: int) -> None:
-        self.keys.add(user_key, pair, checksum(pair))
-
-
-class _Against:
-    """Consumer that compares with the remembered checksums."""
-
-    def __init__(self, comparison: Comparison) -> None:
-        self._comparison = comparison
-
-    def add(self, user_key: bytes, pair: memoryview, _revision: int) -> None:
-        self._comparison.add(user_key, checksum(pair))

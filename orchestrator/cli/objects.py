@@ -164,6 +164,7 @@ def diff(
     from orchestrator.adapters.screen.pieces import print_indented
     from orchestrator.adapters.screen.reporters import stdout
     from orchestrator.app import objects
+    from orchestrator.app.diff import compare, compare_values
     from orchestrator.core.report.objects import change_lines, changes_json
 
     def work() -> None:
@@ -172,9 +173,9 @@ def diff(
             read_alone(new, inventory, quiet=quiet) as (other, reporter),
         ):
             before, after = objects.open_store(one.path, reporter), objects.open_store(other.path, reporter)
-            rows = objects.compare(before, after)
+            rows = compare(before, after)
             inside = rows if values else ()
-            changed = tuple(objects.compare_values(before, after, inside, show_secrets=show_secrets))
+            changed = tuple(compare_values(before, after, inside, show_secrets=show_secrets))
         if as_json:
             print_json(changes_json(rows, changed))
         else:

@@ -1,0 +1,87 @@
+"""`snapshot diff`: which objects differ between two snapshots, and in which fields."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+
+from orchestrator.app.objects import Found, Json, read
+from orchestrator.core.cost.comparison import Comparison
+from orchestrator.core.model.cost import ResourceCost
+from orchestrator.core.report.objects import ChangedObject
+from orchestrator.core.snapshots.differences import written_differences
+from orchestrator.etcd.keyindex import KeyIndex
+from orchestrator.etcd.live import value_of
+from orchestrator.etcd.registry import ObjectKey, read_key
+from orchestrator.etcd.store import Store, Stored, checksum
+
+
+def compare(before: Store, after: Store) -> tuple[ResourceCost, ...]:
+    """What was created, changed and deleted from one snapshot to the other."""
+    index = _Contents()
+    before.read(index)
+    comparison = Comparison(index.keys, after.prefix.decode("utf-8", "replace"), 0, every_name=True)
+    after.read(_Against(comparison))
+    return comparison.result(0)[1]
+
+
+def compare_values(
+    old: Store, new: Store, rows: Iterable[ResourceCost], *, show_secrets: bool
+) -> Iterator[ChangedObject]:
+    """The fields that differ in each changed object of ``rows``, the result of ``compare``."""
+    keys = [
+        ObjectKey(row.resource, row.namespace, name.removeprefix(f"{row.namespace}/") if row.namespace else name)
+        for row in rows
+        for name in row.changed.names
+    ]
+    before, after = (_read_all(store, new.prefix, frozenset(keys)) for store in (old, new))
+    for key in keys:
+        one, other = before[key], after[key]
+        names = key._asdict()
+        if fault := one.fault or other.fault:
+            yield ChangedObject(**names, fault=fault)
+        else:
+            fields = written_differences(_whole(one), _whole(other), show_secrets=show_secrets)
+            yield ChangedObject(**names, fields=fields)
+
+
+def _whole(found: Found) -> dict[str, Json]:
+    return {**found.value, "(unknown)": {it.path: list(it.values) for it in found.unknown}}
+
+
+def _read_all(store: Store, prefix: bytes, keys: frozenset[ObjectKey]) -> dict[ObjectKey, Found]:
+    chosen = _Chosen(prefix, keys)
+    store.read(chosen)
+    return {it.key: it for it in read(chosen.found, secrets=True)}
+
+
+class _Chosen:
+    """Consumer that copies the objects of these keys."""
+
+    def __init__(self, prefix: bytes, keys: frozenset[ObjectKey]) -> None:
+        self._prefix, self._keys = prefix, keys
+        self.found: list[Stored] = []
+
+    def add(self, user_key: bytes, pair: memoryview, revision: int) -> None:
+        key = read_key(self._prefix, user_key)
+        if key in self._keys:
+            self.found.append(Stored(key, value_of(pair), revision))
+
+
+class _Contents:
+    """Consumer that remembers a checksum of each key's value."""
+
+    def __init__(self) -> None:
+        self.keys = KeyIndex()
+
+    def add(self, user_key: bytes, pair: memoryview, _revision: int) -> None:
+        self.keys.add(user_key, pair, checksum(pair))
+
+
+class _Against:
+    """Consumer that compares with the remembered checksums."""
+
+    def __init__(self, comparison: Comparison) -> None:
+        self._comparison = comparison
+
+    def add(self, user_key: bytes, pair: memoryview, _revision: int) -> None:
+        self._comparison.add(user_key, checksum(pair))
