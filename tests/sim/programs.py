@@ -71,9 +71,9 @@ async def _fence(host: SimHost, call: Call, undone: str) -> None:
     """Fence the run that is undone: it can change nothing on this host, and no laptop can resume it."""
     folder = f"{call.state}/{undone}"
     newest = host.disk.text(f"{folder}/attempt").partition("-")[0]
-    host.acts.put(f"{folder}/attempt", f"{int(newest or 0) + 1}-undone\n")
-    await call.work()
     host.acts.put(f"{folder}/undone", f"{call.run}\n")
+    await call.work()
+    host.acts.put(f"{folder}/attempt", f"{int(newest or 0) + 1}-undone\n")
     await call.work()
 
 

@@ -13,11 +13,12 @@ if [ -e "$claim" ]; then # asked once: a rival may come between two looks
     ours=yes # from an older attempt, or to be taken over
 fi
 if [ -n "$undone" ] && [ -d "$STATE/$undone" ]; then
+    # The mark first: a laptop that saw the new number without it would resume with a higher one, past the fence.
     newest=$(cat "$STATE/$undone/attempt" 2>/dev/null)
     echo "$((${newest%%-*} + 1))-undone" >"$STATE/$undone/attempt.part" && echo "$RUN" >"$STATE/$undone/undone.part" &&
         sync "$STATE/$undone/attempt.part" "$STATE/$undone/undone.part" &&
-        mv "$STATE/$undone/attempt.part" "$STATE/$undone/attempt" &&
-        mv "$STATE/$undone/undone.part" "$STATE/$undone/undone" && sync "$STATE/$undone" || exit 1
+        mv "$STATE/$undone/undone.part" "$STATE/$undone/undone" && sync "$STATE/$undone" &&
+        mv "$STATE/$undone/attempt.part" "$STATE/$undone/attempt" && sync "$STATE/$undone" || exit 1
     forget "$STATE" "$undone" || exit 1
 fi
 sum=$(sha256sum <"$STATE/$RUN/plan.json")

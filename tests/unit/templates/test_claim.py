@@ -162,3 +162,15 @@ def test_observed_act_is_running_while_its_process_exists(host: FakeHost, proces
         ActRecord("keep.copy", 1, ActState.DIED),
         ActRecord("keep.copy", 2, ActState.RUNNING),
     )
+
+
+@WITHOUT_APPLETS
+def test_run_is_marked_as_undone_before_its_attempt_changes(host: FakeHost) -> None:
+    """A laptop that saw the new attempt alone would resume with a higher one."""
+    assert take(host).returncode == 0
+    (host.folder / "attempt").write_text("1-a1b2\n")
+    back = replace(host, run=OTHER_RUN).prepare()
+    (back.folder / "plan.json").write_text("{}")
+    host.program("mv", f'exec {shutil.which("mv")} "$@"')
+    assert back.act("claim/take.sh", laptop="ana@laptop", undone=RUN).returncode == 0
+    assert [call.rpartition("/")[2] for call in host.calls[:2]] == ["undone", "attempt"]
