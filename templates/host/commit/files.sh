@@ -27,7 +27,7 @@ file() { # PATH
 }
 for path; do
     ! is_same "$from$path" "$path" || continue
-    mkdir -p "${path%/*}" || exit 1
+    (umask 022 && mkdir -p "${path%/*}") || exit 1 # not in the archive: etcd's user must get through them
     if [ -d "$from$path" ] && [ ! -L "$from$path" ]; then folder "$path"; else file "$path"; fi || exit 1
     [ -z "$relabel" ] || [ ! -e /sys/fs/selinux/enforce ] || restorecon "$path" || exit 1
 done

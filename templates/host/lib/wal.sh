@@ -41,5 +41,6 @@ give_wal_folder() { # WAL 'UID:GID MODE LABEL': a new disk's folder may have ano
     set -- "$1" $2
     set +f
     [ "$(stat -c %u:%g "$1" 2>/dev/null)" != "$2" ] || return 0
-    mkdir -p "$1" && chown "$2" "$1" && chmod "$3" "$1" && case ${4:-?} in '?') ;; *) chcon "$4" "$1" ;; esac
+    (umask 022 && mkdir -p -m 700 "$1") || return 1 # etcd's user must get through new folders above it
+    chown "$2" "$1" && chmod "$3" "$1" && case ${4:-?} in '?') ;; *) chcon "$4" "$1" ;; esac
 }

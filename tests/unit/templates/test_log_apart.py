@@ -7,12 +7,14 @@ etcd never starts with a mixture of old and restored files.
 from __future__ import annotations
 
 import os
+import subprocess
 from collections.abc import Callable
 from pathlib import Path
 
 import pytest
 
 from orchestrator.adapters.snapshot_file import open_snapshot
+from orchestrator.adapters.templates import read_templates
 from tests import snapshots
 from tests.unit.templates.host import RUN, WITHOUT_APPLETS, Ended, FakeHost, tree, volume_values
 from tests.unit.templates.way import UNDO, Way
@@ -259,3 +261,10 @@ def test_its_disk_is_looked_at_even_where_it_is_gone(way: Way) -> None:
         assert facts["wal_disk"].split()[-1] == facts["data_disk"].split()[-1]
     assert facts["wal_disk"]
     assert "wal_disk" not in {name for name, text in host.facts("observe/volume.sh", **where).items() if text.strip()}
+
+
+def test_others_get_through_new_folders_above_the_log(host: FakeHost) -> None:
+    wal = host.root / "disk/etcd/wal"
+    text = f'{read_templates()["host/lib/wal.sh"]}\numask 077; give_wal_folder "$1" "$(id -u):$(id -g) 700 ?"'
+    subprocess.run((*host.shell, "-c", text, "sh", str(wal)), check=True)
+    assert [path.stat().st_mode & 0o777 for path in (wal.parent, wal)] == [0o755, 0o700]

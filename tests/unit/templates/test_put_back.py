@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -144,3 +145,10 @@ def test_copies_are_deleted_with_the_parts_of_a_cut_push(site: Site) -> None:
 def test_missing_users_are_named(site: Site) -> None:
     ended = site.host.look("observe/files.sh", users="root nobody-here", groups="no-group", paths=())
     assert parse_state(ended.stdout).lacks == ("user nobody-here", "group no-group")
+
+
+def test_others_get_through_folders_that_the_archive_does_not_have(host: FakeHost) -> None:
+    """etcd's user reads its certificates below them. An act runs with umask 077."""
+    site = Site(replace(host, shell=("sh", "-c", 'umask 077; exec "$@"', "sh", *host.shell)))
+    assert site.write() == ""
+    assert [path.stat().st_mode & 0o777 for path in (site.place.parent, site.place)] == [0o755, 0o750]
