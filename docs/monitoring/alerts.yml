@@ -5,7 +5,7 @@ groups:
   - name: etcd-backup
     rules:
       - alert: EtcdBackupTooOld
-        expr: time() - max by (cluster) (etcd_backup_last_success_timestamp_seconds) > 86400
+        expr: abs(time() - max by (cluster) (etcd_backup_last_success_timestamp_seconds)) > 86400
         for: 10m
         labels: {severity: critical}
         annotations:

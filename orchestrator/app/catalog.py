@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterable
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from orchestrator.adapters.clock import SystemClock
 from orchestrator.adapters.stores.folder import backups_in
 from orchestrator.adapters.stores.master import backups_on
 from orchestrator.app.snapshot_locations import master_of, open_away
@@ -18,7 +19,7 @@ from orchestrator.errors import NextStep, UsageError, ours
 if TYPE_CHECKING:
     from orchestrator.app.cluster import Cluster
 
-Pick = Callable[[Iterable[Kept], str, str, NextStep], Kept]
+Pick = Callable[[Iterable[Kept], str, str, NextStep, float], Kept]
 """Which of the backups is the newest: ``newest_of``, or a stricter one."""
 
 
@@ -37,7 +38,8 @@ async def newest_at(
 ) -> tuple[Location, Kept]:
     """The newest good backup of the cluster of that name in a folder, wherever it is. Raises OrchestratorError."""
     following = ours("backup list", str(place))
-    found = pick(await backups_at(place, cluster, name), name, str(place), following)
+    clock = cluster.clock if cluster else SystemClock()
+    found = pick(await backups_at(place, cluster, name), name, str(place), following, clock.time())
     return place.child(found.file), found
 
 
@@ -72,9 +74,8 @@ async def latest_scheduled(cluster: Cluster, pick: Pick = newest_of) -> tuple[Lo
     schedules, _ = await look_at_schedules(cluster)
     places = [OnHost(host, folder_of(name, schedule.folder)) for host, schedule in schedules.items()]
     answers = await asyncio.gather(*(_of_schedule(place, cluster) for place in places))
-    best = pick(
-        [it for found in answers for it in found], name, "the folders of the masters' schedules", ours("backup status")
-    )
+    every = [it for found in answers for it in found]
+    best = pick(every, name, "the folders of the masters' schedules", ours("backup status"), cluster.clock.time())
     place = next(place for place, found in zip(places, answers, strict=True) if best in found)
     return place.child(best.file), best
 

@@ -147,3 +147,6 @@ LEAVE_S = 10.0
 
 WORKER_S = 60.0
 """How long no Dask worker may reach a zone before its clusters have failed: one that restarts is back by then."""
+
+AHEAD_S = 15 * 60
+"""A backup may be dated this far in the future: clocks differ. More means that one of them is or was wrong."""

@@ -55,6 +55,7 @@ oldest=
 set --
 for path in "$folder/$cluster"-[0-9][0-9][0-9][0-9][0-9][0-9][0-9][0-9]t[0-9][0-9][0-9][0-9][0-9][0-9]z.db*; do
     case $path in *.db | *.db.age) set -- "$@" "$path" ;; esac
+    [ "$path" != "$folder/$file" ] || break # the rest is dated in the future: it does not count, and stays
 done
 # With a clock that is a year ahead all look old. So none is too old that was written before a break of 100 days.
 uid_of() { # NAME: of the namespace kube-system, if it was known then
@@ -74,7 +75,6 @@ for path; do
     [ "$left" -gt 1 ] || break
     shift
     old=${path##*/}
-    [ "$old" != "$file" ] || continue # names do not tell time where a clock was set back
     case $(uid_of "${old%.db*}") in '' | "$uid") ;; *) continue ;; esac # on an empty disk, etcd begins an empty cluster
     if [ -n "$keep" ] && [ "$left" -gt "$keep" ]; then
         rm -f "${path%.db*}.json" "$path"

@@ -8,7 +8,7 @@ from orchestrator.core.snapshots.backups import Kept, newest_of
 from orchestrator.errors import NextStep, RefusedError
 
 
-def very_newest_of(found: Iterable[Kept], cluster: str, place: str, following: NextStep) -> Kept:
+def very_newest_of(found: Iterable[Kept], cluster: str, place: str, following: NextStep, now_s: float) -> Kept:
     """Like ``newest_of``, but raises RefusedError if the newest backup is not good. A restore takes the one before it;
     whoever asks how the backups are must learn of it."""
     own = [it for it in found if not it.facts or it.facts.cluster == cluster]
@@ -18,7 +18,7 @@ def very_newest_of(found: Iterable[Kept], cluster: str, place: str, following: N
         if newest.facts:
             why = f"it has {newest.size_bytes:,} bytes, and was stored with {newest.facts.file.size_bytes:,}"
         raise RefusedError(f"the newest backup is incomplete: {newest.file} in {place}: {why}", following)
-    return newest_of(own, cluster, place, following)
+    return newest_of(own, cluster, place, following, now_s)
 
 
 def other_file(backup: Kept, address: str, sha256: str) -> RefusedError | None:

@@ -12,7 +12,8 @@ from itertools import pairwise
 from pydantic_core import from_json
 
 from orchestrator.core.hosts.view import MasterView
-from orchestrator.errors import NextStep, UsageError
+from orchestrator.core.timeouts import AHEAD_S
+from orchestrator.errors import NextStep, RefusedError, UsageError
 from orchestrator.etcd.frozen import Frozen, canonical_json
 from orchestrator.etcd.snapshot import SnapshotFacts
 from orchestrator.etcd.weight import WEIGHT_MAX, model_weight
@@ -173,13 +174,19 @@ def lone_snapshot(found: Iterable[Kept]) -> Kept | None:
     return None
 
 
-def newest_of(found: Iterable[Kept], cluster: str, place: str, following: NextStep) -> Kept:
+def newest_of(found: Iterable[Kept], cluster: str, place: str, following: NextStep, now_s: float) -> Kept:
     """The newest good backup of this cluster. Raises UsageError if there is none, or if two clusters have that name:
-    ``following`` is the command that lists them."""
+    ``following`` is the command that lists them. Raises RefusedError if one is dated in the future: either clock may
+    be the wrong one, so nobody knows which backup is the newest."""
     good = [it for it in found if it.good and it.facts and it.facts.cluster == cluster]
     if not good:
         raise UsageError(f"no good backup of {cluster} in {place}", following)
     newest = max(good, key=lambda it: it.taken_at_s)
+    if newest.taken_at_s > now_s + AHEAD_S:
+        raise RefusedError(
+            f"{newest.file} in {place} is dated in the future: set this machine's clock, or move that backup away",
+            following,
+        )
     if other := next((it for it in good if _differ(it.facts, newest.facts)), None):
         raise UsageError(
             f"two clusters that are named {cluster} have backups in {place}: {newest.name} and {other.name}; "
@@ -207,13 +214,15 @@ def to_remove(found: Iterable[Kept], *, most: int | None, days: float | None, no
     The newest good backup always stays. Backups that are not good are not counted and stay, too: an operator should
     look at them. So do those of another cluster than the newest: etcd may have begun an empty one on an empty disk.
     What is older than a break of 100 days is never too old: if the clock is a year ahead, all look old.
+    What is dated in the future is not counted and stays: it would take the place of the backup that was just taken.
     """
-    good = sorted((it for it in found if it.good), key=lambda it: it.taken_at_s, reverse=True)
+    good = sorted(
+        (it for it in found if it.good and it.taken_at_s <= now_s), key=lambda it: it.taken_at_s, reverse=True
+    )
     good = [it for it in good if not _differ(it.facts, good[0].facts)]
     too_many = good[most:] if most is not None else []
-    past = [it for it in good if it.taken_at_s <= now_s]
-    gaps_s = (newer.taken_at_s - older.taken_at_s for newer, older in pairwise(past))
-    since_break = past[: next((at for at, gap_s in enumerate(gaps_s, 1) if gap_s > _BREAK_S), None)]
+    gaps_s = (newer.taken_at_s - older.taken_at_s for newer, older in pairwise(good))
+    since_break = good[: next((at for at, gap_s in enumerate(gaps_s, 1) if gap_s > _BREAK_S), None)]
     too_old = [it for it in since_break if days is not None and now_s - it.taken_at_s > days * _SECONDS_OF_A_DAY]
     gone = {it.name for it in (*too_many, *too_old)} - {it.name for it in good[:1]}
     return tuple(sorted(gone))

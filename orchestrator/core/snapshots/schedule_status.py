@@ -8,6 +8,7 @@ from dataclasses import dataclass
 
 from orchestrator.core.hosts.facts import parse_facts
 from orchestrator.core.text import duration, size, whole_number
+from orchestrator.core.timeouts import AHEAD_S
 from orchestrator.etcd.frozen import Frozen
 
 
@@ -49,7 +50,12 @@ class MasterSchedule:
 
     @property
     def age_s(self) -> int | None:
-        return None if self.good_s is None else max(0, self.now_s - self.good_s)
+        return _age_s(self.good_s, self.now_s)
+
+
+def _age_s(at_s: int | None, now_s: int) -> int | None:
+    """None for a time in the future, too: it would look fresh until that day."""
+    return None if at_s is None or at_s > now_s + AHEAD_S else max(0, now_s - at_s)
 
 
 FACTS = {"observe/timer.sh": "active clock failed file:* folder good last systemd verify_good verify_last verify_since"}
@@ -101,19 +107,20 @@ def _read_verification(since: list[str], good: list[str], last: str, now_s: int)
         return None
     at_s, _, revision, name = good if len(good) == 4 else ("", "", "", "")
     good_at_s, period_s = whole_number(at_s, None), whole_number(since[0])
-    idle_s = max(0, now_s - (whole_number(since[1]) if good_at_s is None else good_at_s))
+    idle_s = _age_s(whole_number(since[1]) if good_at_s is None else good_at_s, now_s)
     return VerificationStatus(
         good_at_s=good_at_s,
         age_s=None if good_at_s is None else idle_s,
         name=name,
         revision=whole_number(revision),
         last=last,
-        overdue=idle_s > 2 * period_s,
+        overdue=idle_s is None or idle_s > 2 * period_s,
     )
 
 
 class BackupStatus(Frozen):
-    """The status of one master, as `--json` prints it. Times are None if there is no good backup."""
+    """The status of one master, as `--json` prints it. Times are None if there is no good backup; the age is None,
+    too, if the backup is dated in the future."""
 
     host: str
     timer_active: bool
@@ -129,7 +136,12 @@ class BackupStatus(Frozen):
     def in_trouble(self) -> bool:
         """Whether the last backup or verification failed, a timer is not running, or a verification is overdue."""
         verified = self.verification is None or not (self.verification.failed or self.verification.overdue)
-        return self.last not in ("", "good") or not self.timer_active or not verified
+        return self.last not in ("", "good") or not self.timer_active or not verified or self.is_ahead
+
+    @property
+    def is_ahead(self) -> bool:
+        """Whether the last good backup is dated in the future."""
+        return self.good_at_s is not None and self.age_s is None
 
 
 def statuses(schedules_found: Iterable[MasterSchedule]) -> tuple[BackupStatus, ...]:
@@ -154,7 +166,7 @@ def status_lines(found: Sequence[BackupStatus], silent: Mapping[str, str]) -> tu
     """A line for each master with a schedule, and for each master that does not answer."""
     lines = []
     for it in found:
-        good = "no good backup yet"
+        good = f"{it.name} is dated in the future" if it.is_ahead else "no good backup yet"
         if it.age_s is not None:
             good = f"{it.name}, {duration(it.age_s)} old, {size(it.size_bytes)}, took {duration(it.took_s)}"
         timer = "" if it.timer_active else "; its timer is not running"

@@ -264,6 +264,15 @@ def test_the_one_just_made_stays_though_a_clock_was_set_back(host: FakeHost, sna
     assert f"{told(host, '.good').split()[3]}.db" in backups(host)
 
 
+def test_backups_from_the_future_push_out_none(host: FakeHost, snapshot: Path) -> None:
+    folder = host.root / "backups"
+    folder.mkdir()
+    for year in (2020, 2098, 2099):
+        (folder / f"prod-1-{year}0101t000000z.db").write_text("x")
+    assert run(host, script(host, snapshot, keep=2)) == 0
+    assert len(backups(host)) == 4
+
+
 def test_a_run_that_comes_in_between_makes_it_none(host: FakeHost, snapshot: Path) -> None:
     path = script(host, snapshot)
     host.program("kublr", f'cp {snapshot} "$4"; touch {host.state}/claim')

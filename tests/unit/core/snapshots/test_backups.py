@@ -27,7 +27,7 @@ from orchestrator.core.snapshots.backups import (
     newest_of,
     to_remove,
 )
-from orchestrator.errors import UsageError, ours
+from orchestrator.errors import RefusedError, UsageError, ours
 from tests.unit.builders import altered, inventory, masters, snapshot_facts
 
 DAY_S = 86_400.0
@@ -59,6 +59,7 @@ def stored(day: int, *, cluster: str = "prod-1", uid: str | None = "one", size_b
     return kept(f"{name_of(cluster, at_utc)}.db", size_bytes, facts_text(facts).encode())
 
 
+LATER_S = stored(30).taken_at_s
 LIST = ours("backup list", "here")
 LISTED = (stored(23), stored(25, size_bytes=99), kept("notes.db", 2048, b""))
 
@@ -66,15 +67,15 @@ LISTED = (stored(23), stored(25, size_bytes=99), kept("notes.db", 2048, b""))
 def test_the_newest_good_backup_of_this_cluster_is_taken() -> None:
     foreign = stored(26, cluster="prod-2", uid="two")
     found = [*LISTED, stored(24, uid=None), foreign]
-    assert newest_of(found, "prod-1", "here", LIST).name == "prod-1-20261124t030007z"
-    assert newest_of(found, "prod-2", "here", LIST) == foreign
+    assert newest_of(found, "prod-1", "here", LIST, LATER_S).name == "prod-1-20261124t030007z"
+    assert newest_of(found, "prod-2", "here", LIST, LATER_S) == foreign
     with pytest.raises(UsageError, match="no good backup of prod-3 in here"):
-        newest_of(found, "prod-3", "here", LIST)
+        newest_of(found, "prod-3", "here", LIST, LATER_S)
 
 
 def test_two_clusters_of_one_name_are_never_guessed_between() -> None:
     with pytest.raises(UsageError, match="two clusters that are named prod-1 have backups in here") as refused:
-        newest_of([stored(23), stored(24, uid="two")], "prod-1", "here", LIST)
+        newest_of([stored(23), stored(24, uid="two")], "prod-1", "here", LIST, LATER_S)
     assert refused.value.next_step == LIST
 
 
@@ -89,9 +90,9 @@ def test_a_scheduled_backup_of_another_cluster_of_that_name_is_known_by_its_keys
         return replace(one, facts=ScheduledFacts.model_validate(facts))
 
     ours_now, before = scheduled(25, "ca", "new key"), scheduled(24, "ca", "old key")
-    assert newest_of([before, ours_now, scheduled(23)], "prod-1", "here", LIST) == ours_now
+    assert newest_of([before, ours_now, scheduled(23)], "prod-1", "here", LIST, LATER_S) == ours_now
     with pytest.raises(UsageError, match="two clusters that are named prod-1"):
-        newest_of([before, ours_now, scheduled(23, "other ca", "other key")], "prod-1", "here", LIST)
+        newest_of([before, ours_now, scheduled(23, "other ca", "other key")], "prod-1", "here", LIST, LATER_S)
 
 
 def test_a_list_has_the_newest_first_and_says_what_was_checked() -> None:
@@ -163,10 +164,22 @@ def test_without_a_quorum_the_survivor_is_asked() -> None:
 def test_backups_of_an_empty_cluster_push_out_no_older_ones() -> None:
     """A data disk was not mounted, and etcd began anew."""
     found = [stored(day, uid="one") for day in (21, 22)] + [stored(day, uid="anew") for day in (23, 24, 25)]
-    assert to_remove(found, most=2, days=None, now_s=NOW_S) == ("prod-1-20261123t030007z",)
+    assert to_remove(found, most=2, days=None, now_s=LATER_S) == ("prod-1-20261123t030007z",)
 
 
 def test_only_a_lone_snapshot_of_others_is_taken_without_facts() -> None:
     lone, incomplete = (kept(name, 5, b"") for name in ("snapshot_2026-11-23_030007.db", "prod-1-20261123t030007z.db"))
     assert lone_snapshot([lone]) == lone
     assert lone_snapshot([incomplete]) is lone_snapshot([lone, lone]) is lone_snapshot([]) is None
+
+
+def test_backups_from_the_future_push_out_none() -> None:
+    found = aged(-366, -365, 0, 1, 2)
+    assert to_remove(found, most=2, days=None, now_s=NOW_S) == ("backup-2",)
+
+
+def test_backup_from_the_future_is_not_taken_for_the_newest() -> None:
+    found = [stored(23), stored(25)]
+    assert newest_of(found, "prod-1", "here", LIST, found[1].taken_at_s - 60) == found[1], "clocks differ a little"
+    with pytest.raises(RefusedError, match=r"prod-1-20261125t030007z\.db in here is dated in the future"):
+        newest_of(found, "prod-1", "here", LIST, stored(24).taken_at_s)

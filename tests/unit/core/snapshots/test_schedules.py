@@ -258,3 +258,11 @@ def test_what_people_read_of_a_verification(found: VerificationStatus, words: st
     assert line == f"prod-1-x, 1h old, 5 B, took 2s{words}"
     told = nagios(statuses((standing(verification=found),)), {}, **LIMITS)
     assert ("last verified 2h ago" in told.line) is (found.age_s is not None)
+
+
+def test_what_is_dated_in_the_future_is_not_fresh() -> None:
+    found = statuses((standing(good_s=40_000_000),))
+    assert nagios(found, {}, **LIMITS).code == 2
+    assert "is dated in the future" in status_lines(found, {})[0][1]
+    verified = verification(verify_good="40000000 12 777 prod-1-x")
+    assert verified is not None and verified.overdue
