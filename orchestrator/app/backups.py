@@ -20,6 +20,7 @@ from orchestrator.core.plans.steps import script_of
 from orchestrator.core.snapshots.backups import BackupFacts, describe_backup, members_to_ask, name_of, to_remove
 from orchestrator.core.snapshots.consistency import Content, SameContent, common_of, compare
 from orchestrator.core.snapshots.host_files import Archived
+from orchestrator.engine.observe import Seen
 from orchestrator.errors import OrchestratorError, RefusedError, ours
 from orchestrator.etcd import keyspace
 from orchestrator.etcd.snapshot import SnapshotFacts
@@ -71,11 +72,11 @@ async def back_up(
     answers, OrchestratorError if none gives an intact snapshot.
     """
     hosts = cluster.inventory.stopped if with_secrets else cluster.inventory.masters
-    views, at_utc = await _look(cluster, hosts), cluster.clock.now_utc()
+    seen, at_utc = await _look(cluster, hosts), cluster.clock.now_utc()
     name = name_of(cluster.inventory.cluster, at_utc)
     parts = {host.name: f"{name}-{host.name}" for host in cluster.inventory.masters}
     try:
-        taken, failed = await _ask_in_turn(cluster, views, spool, parts, every=every)
+        taken, failed = await _ask_in_turn(cluster, seen, spool, parts, every=every)
         compared = _compare(cluster, spool, taken) if every else None
         best = next(it for it in taken if not compared or it.view.host in compared.equal)
         facts = describe_backup(cluster.inventory.cluster, at_utc, best.view, best.snapshot)
@@ -88,7 +89,7 @@ async def back_up(
             spool.discard(part)
     secrets = None
     if with_secrets:
-        secrets = await keep_secrets(cluster, store, spool, views, (name, at_utc), packing.recipients)
+        secrets = await keep_secrets(cluster, store, spool, seen.views, (name, at_utc), packing.recipients)
     removed = () if secrets and secrets.failed else await _retire(cluster, store, most, days)
     return Backup(path, facts, failed, removed, compared, secrets)
 
@@ -101,11 +102,12 @@ async def _keep(cluster: Cluster, store: BackupStore, name: str, spool: Spool, p
 
 
 async def _ask_in_turn(
-    cluster: Cluster, views: Mapping[str, MasterView], spool: Spool, parts: Mapping[str, str], *, every: bool
+    cluster: Cluster, seen: Seen, spool: Spool, parts: Mapping[str, str], *, every: bool
 ) -> tuple[list[_Taken], dict[str, str]]:
     """The intact snapshots (the first one, or all), and the masters that failed, with the reason. Raises
     OrchestratorError."""
-    run, taken, failed = new_run(cluster.clock), list[_Taken](), dict[str, str]()
+    run, taken, views = new_run(cluster.clock), list[_Taken](), seen.views
+    failed = {host: f"no answer: {why}" for host, why in seen.reasons.items() if host in parts}
     for view in members_to_ask(views):
         alone = "" if view.member.has_quorum else " (there is no quorum: its own state)"
         cluster.reporter.note(f"taking a snapshot on {view.host}{alone}")
@@ -120,10 +122,11 @@ async def _ask_in_turn(
                 break
     if every:
         asked = {view.host for view in members_to_ask(views)}
-        failed |= {host: "no answer, or no quorum" for host in parts if host not in asked}
+        failed |= {host: "no answer, or no quorum" for host in parts if host not in asked and host not in failed}
     if taken:
         return taken, failed
-    why = "; ".join(f"{host}: {reason}" for host, reason in failed.items()) or "no member answers"
+    reasons = [f"{host}: {reason}" for host, reason in failed.items()]
+    why = "; ".join(reasons if members_to_ask(views) else ("no member answers", *reasons))
     kind = OrchestratorError if members_to_ask(views) else RefusedError
     raise kind(f"backup failed: {why}", ours("check"))
 
@@ -144,14 +147,14 @@ def _compare(cluster: Cluster, spool: Spool, taken: list[_Taken]) -> SameContent
     return compare(contents, common, [host.name for host in cluster.inventory.masters])
 
 
-async def _look(cluster: Cluster, hosts: Iterable[Host]) -> Mapping[str, MasterView]:
-    """The masters that answer; a silent one does not prevent a backup. Raises LockedError during a run."""
+async def _look(cluster: Cluster, hosts: Iterable[Host]) -> Seen:
+    """What the masters say; a silent one does not prevent a backup. Raises LockedError during a run."""
     masters = {host.name for host in hosts}
     answering = masters & cluster.remotes.keys()
     cluster.reporter.note(f"checking {len(answering)} of {len(masters)} masters")
-    seen = await cluster.observe(answering)
+    seen = await cluster.observe(masters, all_must_answer=False)
     refusals.refuse_claimed(seen)
-    return seen.views
+    return seen
 
 
 async def _take(cluster: Cluster, view: MasterView, spool: Spool, name: str, run: str) -> SnapshotFacts:

@@ -27,6 +27,7 @@ from orchestrator.core.snapshots.salvage import (
     read_candidate,
     salvage_values,
 )
+from orchestrator.engine.observe import Seen
 from orchestrator.errors import OrchestratorError, RefusedError, ours
 from orchestrator.etcd.snapshot import SnapshotFacts
 from orchestrator.etcd.wal import WalError
@@ -38,12 +39,13 @@ ETCD, SALVAGE = "stage.etcd", "backup.salvage"
 @dataclass(frozen=True, slots=True)
 class Salvaged:
     """A salvaged snapshot. ``candidates`` are the masters with data, the best first; ``failed`` are those that gave
-    nothing, with the reason."""
+    nothing, and ``silent`` those that could not be asked, with the reason."""
 
     path: Path
     facts: BackupFacts
     candidates: tuple[Candidate, ...]
     failed: Mapping[str, str]
+    silent: Mapping[str, str]
 
 
 async def salvage(cluster: Cluster, path: Path, only: str | None) -> Salvaged:
@@ -52,7 +54,8 @@ async def salvage(cluster: Cluster, path: Path, only: str | None) -> Salvaged:
     Raises RefusedError if a quorum answers, or if the masters hold data of different clusters; OrchestratorError if no
     master has data that etcd can open.
     """
-    views, at_utc = await _look(cluster), cluster.clock.now_utc()
+    seen, at_utc = await _look(cluster), cluster.clock.now_utc()
+    views, silent = seen.views, seen.reasons
     found, failed = await _candidates(cluster, views, only)
     folder, run = BackupFolder(path.parent), new_run(cluster.clock)
     for candidate in found:
@@ -66,21 +69,20 @@ async def salvage(cluster: Cluster, path: Path, only: str | None) -> Salvaged:
         else:
             facts = describe_backup(cluster.inventory.cluster, at_utc, view, snapshot, candidate.end.cluster_id)
             await folder.keep(path.stem, folder.spool.part(path.stem), facts, lambda _: None)
-            return Salvaged(path, facts, found, failed)
+            return Salvaged(path, facts, found, failed, silent)
         finally:
             folder.spool.discard(path.stem)
-    why = "; ".join(f"{host}: {reason}" for host, reason in failed.items()) or "no master answers"
+    why = "; ".join(f"{host}: {reason}" for host, reason in (failed | silent).items()) or "no master answers"
     raise OrchestratorError(f"nothing salvaged: {why}", ours("check"))
 
 
-async def _look(cluster: Cluster) -> Mapping[str, MasterView]:
-    """The masters that answer. Raises LockedError during a run, RefusedError if there is a quorum."""
-    answering = {host.name for host in cluster.inventory.masters} & cluster.remotes.keys()
-    seen = await cluster.observe(answering)
+async def _look(cluster: Cluster) -> Seen:
+    """What the masters say; some may be silent. Raises LockedError during a run, RefusedError if there is a quorum."""
+    seen = await cluster.observe([host.name for host in cluster.inventory.masters], all_must_answer=False)
     refusals.refuse_claimed(seen)
     if any(view.member.has_quorum for view in seen.views.values()):
         raise RefusedError("the members have a quorum: take a backup instead", ours("backup", "--to", "."))
-    return seen.views
+    return seen
 
 
 async def _candidates(

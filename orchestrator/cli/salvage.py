@@ -42,13 +42,13 @@ def salvage(
         if as_json:
             from orchestrator.core.report.json_output import salvage_json
 
-            print_json(salvage_json(str(made.path), made.facts, made.candidates, made.failed))
+            print_json(salvage_json(str(made.path), made.facts, made.candidates, made.failed, made.silent))
         else:
             from orchestrator.adapters.screen.pieces import print_pairs
             from orchestrator.adapters.screen.reporters import stdout
             from orchestrator.core.snapshots.salvage import salvage_lines
 
-            lines = salvage_lines(str(made.path), made.facts, made.candidates, made.failed)
+            lines = salvage_lines(str(made.path), made.facts, made.candidates, made.failed, made.silent)
             following = ours("plan", "--snapshot", str(made.path)).line(str(inventory))
             print_pairs(stdout(), (*lines, ("next", following)))
 

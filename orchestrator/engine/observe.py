@@ -31,6 +31,11 @@ class Seen:
     views: dict[str, MasterView] = field(default_factory=dict)
     silent: dict[str, Output] = field(default_factory=dict)
 
+    @property
+    def reasons(self) -> dict[str, str]:
+        """Why each of the silent hosts did not answer."""
+        return {name: why_silent(output) for name, output in self.silent.items()}
+
     def refuse_silent(self, inventory: Inventory) -> None:
         """Raises UnreachableError or LoginError if a host that a restore stops did not answer."""
         refuse_silent({name: output for name, output in self.silent.items() if inventory.host(name).role in STOPPED})

@@ -50,10 +50,12 @@ class LogOf(Frozen):
 
 
 class SalvageDocument(_TakenDocument):
-    """A salvaged snapshot. ``candidates`` are the masters with data, the best first."""
+    """A salvaged snapshot. ``candidates`` are the masters with data, the best first. ``silent`` are those that
+    could not be asked, with the reason: they may have newer writes."""
 
     kind: Literal["salvage"] = "salvage"
     candidates: tuple[LogOf, ...]
+    silent: dict[str, str]
 
 
 class ListedBackup(Frozen):

@@ -144,11 +144,11 @@ def _phase(it: PhaseState) -> PhaseStatus:
 
 
 def salvage_json(
-    path: str, facts: BackupFacts, candidates: Sequence[Candidate], failed: Mapping[str, str]
+    path: str, facts: BackupFacts, candidates: Sequence[Candidate], failed: Mapping[str, str], silent: Mapping[str, str]
 ) -> SalvageDocument:
     """A salvaged snapshot."""
     ends = tuple(LogOf(host=it.host, term=it.end.term, index=it.end.index, written_s=it.written_s) for it in candidates)
-    return SalvageDocument(path=path, facts=facts, failed=dict(failed), candidates=ends)
+    return SalvageDocument(path=path, facts=facts, failed=dict(failed), candidates=ends, silent=dict(silent))
 
 
 def backup_json(

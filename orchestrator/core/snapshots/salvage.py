@@ -86,7 +86,7 @@ def salvage_values(candidate: Candidate, etcd: EtcdConfig, program: str) -> Mapp
 
 
 def salvage_lines(
-    path: str, facts: BackupFacts, candidates: Sequence[Candidate], failed: Mapping[str, str]
+    path: str, facts: BackupFacts, candidates: Sequence[Candidate], failed: Mapping[str, str], silent: Mapping[str, str]
 ) -> tuple[tuple[str, str], ...]:
     """Labels and values: what was saved, and what each master had."""
     saved = facts.snapshot
@@ -99,4 +99,5 @@ def salvage_lines(
         lines.append((it.host, f"{taken}{it.words}{f'; {failed[it.host]}' if it.host in failed else ''}"))
     known = {it.host for it in candidates}
     lines += [(host, f"no data: {why}") for host, why in failed.items() if host not in known]
+    lines += [(host, f"not asked, and it may have newer writes: {why}") for host, why in silent.items()]
     return tuple(lines)

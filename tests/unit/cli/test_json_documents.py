@@ -136,7 +136,9 @@ SAMPLES: dict[str, BaseModel] = {
     "report": report_of(PLAN),
     "result": result_json(PLAN, Result(proof={"hash_kv": "7"}), 251.0, evidence(), Served()),
     "runs": runs_json("prod-1", (PastRun(PLAN, can=("rollback",)),), ("master-2",)),
-    "salvage": salvage_json("a.db", FACTS, (Candidate("master-1", "0.wal", LogEnd(term=2, index=7)),), {}),
+    "salvage": salvage_json(
+        "a.db", FACTS, (Candidate("master-1", "0.wal", LogEnd(term=2, index=7)),), {}, {"master-2": "timed out"}
+    ),
     "saved-plan": PLAN,
     "schedule": schedule_json(("master-1: + a line",)),
     "snapshot": inspection(),
