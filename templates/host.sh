@@ -1,5 +1,5 @@
-# Shell functions for one call on a host, included after host/lib/forget.sh. They are not stored on the host.
-# The caller appends one line that names the function and its quoted arguments.
+# Shell functions for one call on a host, included after forget.sh and is_trusted.sh of host/lib. They are not stored
+# on the host. The caller appends one line that names the function and its quoted arguments.
 umask 077
 export LC_ALL=C
 echo() { printf '%s\n' "$*"; } # dash's own turns \n in a value into a new line
@@ -19,18 +19,13 @@ number() { echo "${1%%-*}"; } # an attempt is NUMBER-NONCE
 
 claimed() { grep -qs "\"run\":\"$2\"" "$1/claim"; } # STATE RUN: whether that run holds the host
 
-is_ours() { # FOLDER: what is in it runs as root, so nobody else may write there
-    if [ -O "$1" ]; then case $(stat -L -c %A "$1") in d????-??-*) return 0 ;; esac; fi
-    echo "others than root can write to $1" >&2
-    return 1
-}
-
 # settle STATE RUN ATTEMPT WAIT_S
 # Waits until no act runs, makes ATTEMPT the newest, and prints a line for each act: act STEP ATTEMPT STATE EXIT.
 # Ends with `settled`, or with `fenced ATTEMPT` or `busy STEP/ATTEMPT`.
 settle() {
     state=$1 run=$2 attempt=$3 wait_s=$4
-    mkdir -p -m 700 "$state" && is_ours "$state" && mkdir -p -m 700 "$state/$run" "$state/$run/steps" || return 1
+    mkdir -p -m 700 "$state" && is_private "$state" >&2 && # what is in it runs as root
+        mkdir -p -m 700 "$state/$run" "$state/$run/steps" || return 1
     exec 9>>"$state/lock" || return 1
     if ! flock -w "$wait_s" 9; then
         echo "busy $(running_step "$state")"

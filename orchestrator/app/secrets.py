@@ -11,7 +11,7 @@ from orchestrator.adapters.stores.packed import write_encrypted
 from orchestrator.adapters.stores.spool import Spool
 from orchestrator.app.cluster import Cluster
 from orchestrator.core.hosts.view import MasterView
-from orchestrator.core.model.outcome import Command, Failure
+from orchestrator.core.model.outcome import Failure, Output
 from orchestrator.core.plans.steps import look
 from orchestrator.core.snapshots.backups import SECRETS_ENDING
 from orchestrator.core.snapshots.host_files import BYTES_MAX, Archived, HostFile, Kind, about, faults
@@ -56,9 +56,10 @@ async def _specification(cluster: Cluster, host: str) -> HostFile | None:
     asked = cluster.distro.specification(cluster.inventory.host(host))
     if asked is None:
         return None
-    output = await cluster.remotes[host].look(Command(asked.argv, timeout_s=asked.timeout_s))
+    output = await cluster.look(host, asked)
     if output.exit_code != 0:
-        cluster.reporter.note(f"{host}: left out: the output of `{' '.join(asked.argv)}`, which failed")
+        why = _said(output)[-1:] or [why_silent(output) if output.failure else f"exit {output.exit_code}"]
+        cluster.reporter.note(f"{host}: left out: the agent's specification of the cluster: {why[0]}")
         return None
     return HostFile(f"/{host}.specification.yml", Kind.FILE, 0o600, content=output.stdout)
 
@@ -82,7 +83,7 @@ async def _read(cluster: Cluster, host: str, folders: tuple[str, ...]) -> tuple[
     output = await cluster.look(host, look("backup/files.sh", {"paths": folders}), BYTES_MAX)
     if output.failure is Failure.TOO_LONG:
         return f"more than {size(BYTES_MAX)} below {', '.join(folders)}"
-    said = harmless(output.stderr.decode("utf-8", "replace")).strip().splitlines()
+    said = _said(output)
     if output.exit_code != 0:
         return said[-1] if said else why_silent(output)
     for line in few(said):
@@ -92,3 +93,7 @@ async def _read(cluster: Cluster, host: str, folders: tuple[str, ...]) -> tuple[
     except ValueError as error:
         return str(error)
     return next(faults(files, folders), files)
+
+
+def _said(output: Output) -> list[str]:
+    return harmless(output.stderr.decode("utf-8", "replace")).strip().splitlines()

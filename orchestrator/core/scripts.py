@@ -14,6 +14,8 @@ if TYPE_CHECKING:
 FOLDER = "host/"
 INCLUDED = "lib/"
 """The folder of texts that scripts include: they do not run alone."""
+FUNCTIONS = ("host/lib/forget.sh", "host/lib/is_trusted.sh", "host.sh")
+"""The templates with the shell functions that settle a host and start its acts, in their order."""
 _INCLUDE = re.compile(r'{% include "([^"]+)" %}')
 """All that these templates need. Jinja would take as long to compile them as a login takes."""
 

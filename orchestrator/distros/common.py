@@ -11,6 +11,7 @@ from orchestrator.core import timeouts
 from orchestrator.core.hosts.etcd_tools import parse_tools
 from orchestrator.core.hosts.needs import needs_of, read_needs
 from orchestrator.core.hosts.network import parse_names, parse_own_addresses, parse_routed_addresses
+from orchestrator.core.hosts.open_parts import parse_open_parts
 from orchestrator.core.hosts.questions import client_values, peer_values
 from orchestrator.core.hosts.view import (
     ApiServer,
@@ -31,7 +32,7 @@ from orchestrator.distros.member_answers import parse_live, parse_trust
 
 FACTS = {
     "lib/host_facts.sh": "bumped_to fib_trie hostname hosts if_inet6 kill_user_processes listens missing_tools names"
-    " routes selinux_enforces state_disk state_is_open state_options systemd units units_sha256",
+    " open_to_state routes selinux_enforces state_disk state_options systemd units units_sha256",
     "lib/node_facts.sh": "hung_runtimes kubelet_health runtime_units",
     "lib/pod_facts.sh": "live_restore",
     "lib/run_facts.sh": "attempts claim hold silent_s",
@@ -62,7 +63,7 @@ def read_basics(host: Host, facts: Mapping[str, str], clock_offset_s: float) -> 
         resolves=parse_names(facts.get("names", "")),
         hosts_file=facts.get("hosts", ""),
         state_disk=parse_disk(facts.get("state_disk", "")),
-        state_is_open=facts.get("state_is_open", "").strip() == "yes",
+        open_to_state=parse_open_parts(facts.get("open_to_state", "")),
         noexec="noexec" in facts.get("state_options", "").strip().rpartition("\n")[2].split(","),
         live_restore=bool(facts.get("live_restore", "").strip()),
         selinux_enforces=facts.get("selinux_enforces", "").strip() == "1",

@@ -33,7 +33,7 @@ class ControlKublr:
 
     def read(self, host: Host, view: MasterView, facts: Mapping[str, str]) -> MasterView:
         api = replace(read_api(view.pods), is_there=True)  # every master has one, whatever the vendor's pod starts
-        return replace(view, api=api, unfit=tuple(unfit(host, view)))
+        return replace(view, api=api, unfit=(*view.unfit, *unfit(host, view)))
 
     def stop_units(self, host: Host) -> tuple[tuple[str, ...], ...]:
         # kublr, then kubelet, then Docker: in this order nothing restarts what was stopped.

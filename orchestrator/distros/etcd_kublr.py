@@ -11,15 +11,17 @@ from dataclasses import replace
 from typing import Any
 
 from orchestrator.core import timeouts
+from orchestrator.core.hosts.open_parts import give_to_root, parse_open_parts
 from orchestrator.core.hosts.view import MasterView
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.call import Exec, Script
+from orchestrator.core.model.finding import Finding, block
 from orchestrator.core.model.header import Values
 from orchestrator.distros import common, host_files
 from orchestrator.distros.host_yaml import read_documents
 from orchestrator.distros.manifest import read_member
 
-FACTS = {"lib/pod_facts.sh": "kublr_validate"}
+FACTS = {"lib/pod_facts.sh": "kublr_validate open_to_agent"}
 
 
 class EtcdKublr:
@@ -34,6 +36,8 @@ class EtcdKublr:
         view = read_member(host, view, facts)
         if view.member.config is None:
             return view
+        if parts := parse_open_parts(facts.get("open_to_agent", "")):
+            return replace(view, unfit=(*view.unfit, _open_agent(host, parts)))
         other = _etcd_storage_path(facts.get("kublr_validate", ""))
         return replace(view, member=replace(view.member, other_source="`kublr validate`", other_data=other))
 
@@ -50,8 +54,8 @@ class EtcdKublr:
         # "no need to manually start" kubelet and Docker: the agent does that.
         return common.start(common.service(host.units.kublr))
 
-    def specification(self, host: Host) -> Exec | None:
-        return Exec(argv=(host.paths.kublr, "validate"), timeout_s=timeouts.LOOK_S)
+    def specification(self, host: Host) -> Script | None:
+        return Script(file="backup/specification.sh", values={"agent": host.paths.kublr}, timeout_s=timeouts.LOOK_S)
 
     def take_snapshot(self, host: Host, view: MasterView) -> Script:
         return Script(file="safeguard/take.sh", values={"agent": host.paths.kublr}, timeout_s=timeouts.BACKUP_S)
@@ -75,6 +79,12 @@ class EtcdKublr:
         data = view.member.config.data
         title = f"write `reinitialize` to {data}/command, and wait until the pod has carried it out"
         return title, Script(file="commit/reinit.sh", values={"data": data}, timeout_s=timeouts.MARK_S)
+
+
+def _open_agent(host: Host, parts: tuple[str, ...]) -> Finding:
+    what = f"others than root can change {host.paths.kublr}: it does not run as root"
+    remedy = f"check that it is still the vendor's program, then run there as root: {give_to_root(parts)}"
+    return block("agent-program", host.name, what, remedy)
 
 
 def _etcd_storage_path(stream: str) -> str:

@@ -53,7 +53,7 @@ class EtcdPart(Protocol):
         """Start etcd, or the unit that starts everything else; return before it is up."""
         ...
 
-    def specification(self, host: Host) -> Exec | None:
+    def specification(self, host: Host) -> Script | None:
         """Print the cluster's specification as a vendor's agent has it; None without one. It may have secrets."""
         ...
 
@@ -185,7 +185,7 @@ class Pair:
         etcd = self.etcd.files(host, view) if host.role in MEMBER_ROLES else ()
         return together((*etcd, *self.control.files(host, view)), view)
 
-    def specification(self, host: Host) -> Exec | None:
+    def specification(self, host: Host) -> Script | None:
         return self.etcd.specification(host)
 
     def take_snapshot(self, host: Host, view: MasterView) -> Script:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from orchestrator.core.hosts.view import MasterView
 from orchestrator.core.inventory.inventory import Host
-from orchestrator.core.model.call import Exec, Script
+from orchestrator.core.model.call import Script
 from orchestrator.distros import common
 
 
@@ -13,7 +13,7 @@ class WithoutAgent:
 
     aided = False
 
-    def specification(self, host: Host) -> Exec | None:
+    def specification(self, host: Host) -> Script | None:
         return None
 
     def take_snapshot(self, host: Host, view: MasterView) -> Script:

@@ -4,8 +4,8 @@ umask 077
 export LC_ALL=C
 echo() { printf '%s\n' "$*"; } # dash's own turns \n in a value into a new line
 state='{{ state }}' folder='{{ folder }}' cluster='{{ cluster }}'
-{% include "host/lib/is_private.sh" %}
-is_private "$folder" || { echo "others than root can write to $folder" >&2; exit 1; }
+{% include "host/lib/is_trusted.sh" %}
+is_private "$folder" >&2 || exit 1
 mkdir -p -m 700 "$folder" && exec 8>>"$folder/$lock" || exit 1
 flock -n 8 || { echo "another one is in progress"; exit 0; }
 began=$(date +%s)

@@ -428,6 +428,13 @@ async def test_settle_refuses_a_folder_that_others_can_write_to(remote: Remote, 
     assert list(site.state.iterdir()) == []
 
 
+async def test_settle_refuses_a_folder_that_others_can_replace(remote: Remote, site: Site) -> None:
+    site.state.mkdir(mode=0o700)
+    site.state.parent.chmod(0o777)
+    settled = await remote.settle("run", FIRST, 5)
+    assert not settled.ok and f"others than root can write to {site.state}" in settled.detail
+
+
 async def first_beat(site: Site) -> Path:
     """Return the file whose mtime is the heartbeat, after one beat. A claim creates it."""
     alive = claimed_by(site, "run")

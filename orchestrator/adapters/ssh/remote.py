@@ -21,6 +21,7 @@ from orchestrator.adapters.ssh.streams import PIECE_BYTES, last_words
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.outcome import ANSWER_BYTES_MAX, Command, Ended, Failure, Outcome, Output, Settled
 from orchestrator.core.runs.markers import fenced, parse_acted, parse_settle
+from orchestrator.core.scripts import FUNCTIONS
 from orchestrator.core.timeouts import GRACE_S, SLACK_S
 from orchestrator.ports import HostError, Progress, Source
 
@@ -33,7 +34,7 @@ class SshRemote:
     def __init__(self, host: Host, shell: Shell, texts: Mapping[str, str]) -> None:
         self._host = host
         self._shell = shell
-        self._functions = "\n".join((texts["host/lib/forget.sh"], texts["host.sh"]))
+        self._functions = "\n".join(texts[name] for name in FUNCTIONS)
         self._relaying = texts["relay.sh"]
         self._wrapper = texts["act.sh"]
         self._run = ""

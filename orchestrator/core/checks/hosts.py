@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
+from orchestrator.core.hosts.open_parts import give_to_root
 from orchestrator.core.hosts.view import MasterView
 from orchestrator.core.inventory.inventory import Host, Inventory, Role
 from orchestrator.core.model.finding import Finding, Severity, block, warn
@@ -56,12 +57,12 @@ def host_is_usable(host: Host, view: MasterView) -> Iterator[Finding]:
             "logind kills a user's processes at logout (KillUserProcesses=yes): a step would die with the connection",
             "set KillUserProcesses=no in logind.conf and restart systemd-logind",
         )
-    if view.machine.state_is_open:
+    if parts := view.machine.open_to_state:
         yield block(
             "state-folder",
             host.name,
             f"others than root can write to {host.paths.state}: what is there runs as root",
-            f"give it to root alone: chown root {host.paths.state} && chmod 700 {host.paths.state}",
+            f"name another folder in `paths.state`, or run there as root: {give_to_root(parts)}",
         )
     if view.machine.selinux_enforces:
         yield warn(

@@ -85,7 +85,7 @@ class Distro(Protocol):
         may be missing."""
         ...
 
-    def specification(self, host: Host) -> Exec | None:
+    def specification(self, host: Host) -> Script | None:
         """Prints the cluster's specification as a vendor's agent has it; None without one. It may have secrets."""
         ...
 

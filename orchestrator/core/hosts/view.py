@@ -5,7 +5,7 @@ The shape is the same for every distribution. ``distros/`` reads it from what th
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 
 from orchestrator.core.hosts.etcd_config import EtcdConfig
@@ -59,7 +59,8 @@ class LiveMember:
     """The answers of a live member: its cluster, its revision, and whether a quorum answers through it.
 
     ``api_servers`` are the addresses of API servers with a lease in it, ``clients`` those of open connections,
-    ``learners`` the members without a vote. With authentication it ``wants_user``.
+    ``learners`` the members without a vote, ``ids`` their ids: all by ``member_key``. With authentication it
+    ``wants_user``.
     """
 
     version: str
@@ -74,6 +75,17 @@ class LiveMember:
     clients: tuple[str, ...] = ()
     learners: frozenset[str] = frozenset()
     wants_user: bool = False
+    ids: dict[str, str] = field(default_factory=dict)
+
+
+def member_key(name: str, peer_urls: Sequence[str]) -> str:
+    """What tells a member from the others: its name, or its peer URL while it has never started and so has none."""
+    return name or "".join(peer_urls[:1])
+
+
+def has_started(key: str, peer_urls: Sequence[str]) -> bool:
+    """Whether the member with that ``member_key`` has ever run."""
+    return key not in ("", *peer_urls)
 
 
 @dataclass(frozen=True, slots=True)
@@ -98,8 +110,8 @@ class MachineView:
 
     ``routed_addresses`` are its own in the network of its default route. ``clock_offset_s``: how far its clock is
     ahead, at least. ``units`` have their state. ``listens`` are TCP ports in use. ``resolves`` is addresses by the name
-    of a peer. ``state_disk`` is the filesystem of the state folder; it may forbid programs (``noexec``), or others may
-    write there (``state_is_open``). ``runtimes`` are the units of container runtimes, with their state;
+    of a peer. ``state_disk`` is the filesystem of the state folder; it may forbid programs (``noexec``), and others may
+    change parts of its path (``open_to_state``). ``runtimes`` are the units of container runtimes, with their state;
     ``hung_runtimes`` run and do not answer. ``kubelet_health`` is `ok`, or empty if not asked.
     """
 
@@ -119,7 +131,7 @@ class MachineView:
     hosts_file: str = ""
     state_disk: Disk | None = None
     noexec: bool = False
-    state_is_open: bool = False
+    open_to_state: tuple[str, ...] = ()
     sudo_logs: bool = False
     versions: dict[str, tuple[int, int]] = field(default_factory=dict)
     runtimes: dict[str, str] = field(default_factory=dict)

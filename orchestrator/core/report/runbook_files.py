@@ -16,12 +16,12 @@ from orchestrator.core.model.call import Exec, Script
 from orchestrator.core.model.header import ECHO, assignments
 from orchestrator.core.model.hooks import Hook, LocalHook
 from orchestrator.core.model.plan import Judge, Look, Pause, Phase, Plan, Probe, Push, Reboot, Step
+from orchestrator.core.scripts import FUNCTIONS
 from orchestrator.etcd.frozen import canonical_json
 
 FOLDER = "by-hand"
 BEGIN, END = "# Begin of the files", "# End of the files"
 _TOOLS = {"step": "by-hand/step.sh", "check": "by-hand/check.sh", "act.sh": "act.sh"}
-_FUNCTIONS = ("host/lib/forget.sh", "host.sh")
 
 
 def folder_of(plan: Plan, host: str) -> str:
@@ -55,7 +55,7 @@ def block(plan: Plan, templates: Mapping[str, str]) -> str:
     lines += ['*) echo "name one of these hosts: ' + " ".join(hosts_of(plan)) + '" && return 1 ;;', "esac"]
     lines += [f"run={plan.run} plan={plan.sha256}", "umask 077", f"folder=$state/$run/{FOLDER}"]
     texts = {name: templates[template] for name, template in _TOOLS.items()}
-    texts |= {"functions.sh": "\n".join(templates[name] for name in _FUNCTIONS), "echo.sh": ECHO}
+    texts |= {"functions.sh": "\n".join(templates[name] for name in FUNCTIONS), "echo.sh": ECHO}
     texts |= {f"scripts/{name}": text for name, text in plan.files.items()}
     lines += [templates["by-hand/guard.sh"].rstrip("\n"), _folders(texts), 'cd "$folder" || return 1']
     lines += [_written(name, text) for name, text in texts.items()]

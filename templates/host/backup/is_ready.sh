@@ -2,8 +2,8 @@
 # for these keys. Otherwise it says why not.
 # values: folder recipients...
 #   recipients   `-r` and a public key by turns; none if backups are not encrypted
-{% include "host/lib/is_private.sh" %}
-is_private "$folder" || { echo "others than root can write to $folder"; exit 1; }
+{% include "host/lib/is_trusted.sh" %}
+is_private "$folder" || exit 1
 [ "$#" -gt 0 ] || exit 0
 command -v age >/dev/null || { echo "the program age is not installed"; exit 1; }
 said=$(age "$@" </dev/null 2>&1 >/dev/null) || { echo "$said" | head -n 1; exit 1; }

@@ -3,7 +3,7 @@
 # Says why if it cannot run. Hardened kubeadm hosts give the data to a user, while etcd RUNS_AS root and has root's KEY.
 as_etcd() {
     become=
-    is_trusted "$1" || { echo "others than root can change $1: it does not run as root" && return 1; }
+    may_run "$1" || return 1
     [ "$2" != "$(id -u):$(id -g)" ] || return 0
     command -v setpriv >/dev/null || { echo "the program setpriv is not installed" && return 1; }
     groups=$(id -G "${2%:*}" 2>/dev/null | tr ' ' ,)

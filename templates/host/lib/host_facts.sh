@@ -1,4 +1,5 @@
 {% include "host/lib/facts.sh" %}
+{% include "host/lib/is_trusted.sh" %}
 {% include "host/lib/run_facts.sh" %}
 # host_facts UNIT...: facts of a host, whatever runs etcd on it; about STATE and HOSTS, too
 host_facts() {
@@ -30,8 +31,7 @@ host_facts() {
     while [ ! -d "$near" ]; do near=${near%/*}; near=${near:-/}; done
     told state_disk
     disk=$(df -P -k "$near") && echo "$disk"
-    told state_is_open
-    [ ! -d "$state" ] || { [ -O "$state" ] && case $(stat -L -c %A "$state") in d????-??-*) ;; *) false ;; esac; } || echo yes
+    told open_to_state && open_folders "$state"
     told state_options
     while read -r _ at _ options _; do [ "$at" != "${disk##* }" ] || echo "$options"; done </proc/self/mounts
     told

@@ -22,6 +22,8 @@ agent_facts() { # UNIT...: the last one is the runtime. It is asked only while i
         [ -n "$hung" ] || ! systemctl is-active --quiet -- "$runtime" 2>/dev/null ||
             timeout 10 docker info 2>/dev/null | grep 'Live Restore Enabled: true'
     } | fact live_restore
+    [ -e "$agent" ] || return 0
+    open=$(open_parts "$agent") || { printf '%s\n' "$open" | fact open_to_agent; return 0; }
     seconds=15
     [ -z "$hung" ] || seconds=5 # it may wait for a runtime, which has had its time
     timeout "$seconds" "$agent" validate 2>/dev/null | fact kublr_validate

@@ -18,7 +18,7 @@ ask_etcdctl() {
     done
 }
 if [ -n "$agent" ]; then
-    "$agent" etcd backup --file "$safety.part" || exit 1
+    may_run "$agent" && "$agent" etcd backup --file "$safety.part" || exit 1
 else
     # A member that has started without a quorum takes connections and never answers.
     fetch_s=20

@@ -15,7 +15,7 @@ open_folder() { # FOLDER: what is left there goes first
     rm -rf "$folder" && mkdir "$folder" && cd "$folder" || exit 1
 }
 serve() { # PROGRAM SECONDS OPTION...: starts it for at most that long, and waits until it serves; fails if it ends before
-    is_trusted "$1" || { echo "others than root can change $1: it does not run as root"; exit 1; }
+    may_run "$1" || exit 1
     exec 8<"$1" || exit 1
     limit=$2
     shift 2

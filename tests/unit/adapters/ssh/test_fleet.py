@@ -20,9 +20,10 @@ from orchestrator.adapters.ssh.route import route
 from orchestrator.core.inventory.declared import Policies, Sudo
 from orchestrator.core.inventory.inventory import Host, Inventory, Role
 from orchestrator.core.model.outcome import Output
+from orchestrator.core.scripts import FUNCTIONS
 from tests.sim.clock import play
 
-TEXTS = dict.fromkeys(("host/lib/forget.sh", "host.sh", "relay.sh", "act.sh"), "")
+TEXTS = dict.fromkeys((*FUNCTIONS, "relay.sh", "act.sh"), "")
 KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIIgRyK1IoXcMnbsGYJzVbDqD8kCo9cTcBV+dTSPLMWPh"
 ONE_TRY = Patience(connect_tries=1)
 

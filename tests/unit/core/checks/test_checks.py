@@ -313,7 +313,7 @@ def test_a_lost_member_without_a_host_is_named() -> None:
 def test_a_member_that_never_started_has_no_name() -> None:
     """It is known by its peer URL: that of a master, or of nobody."""
     for url, told in ((THREE["etcd2"], 0), ("https://x:2380", 1)):
-        members = LiveMember("3.5.21", "c", {"": (url,)} | live(**TWO).members, 5, 1, has_quorum=False)
+        members = LiveMember("3.5.21", "c", {url: (url,)} | live(**TWO).members, 5, 1, has_quorum=False)
         found = findings(changed(live=members))
         assert [it.name for it in found] == ["unknown-member"] * told
         assert all("https://x:2380 (never started)" in it.what for it in found)
@@ -597,7 +597,7 @@ def test_etcds_tool_must_be_able_to_run_in_the_state_folder() -> None:
 
 
 def test_state_folder_that_others_can_write_to_blocks() -> None:
-    views = masters() | {FIRST: altered(masters()[FIRST], state_is_open=True)}
+    views = masters() | {FIRST: altered(masters()[FIRST], open_to_state=("/var/lib",))}
     assert [(it.name, it.host, it.severity) for it in findings(views)] == [("state-folder", FIRST, Severity.BLOCK)]
 
 
