@@ -21,11 +21,12 @@ from orchestrator.core.hosts.discovery import (
     Members,
     hosts_of,
     members_of,
+    never_started,
     nodes_look,
     read_nodes,
 )
 from orchestrator.core.hosts.questions import Names
-from orchestrator.core.hosts.view import MasterView
+from orchestrator.core.hosts.view import MasterView, member_key
 from orchestrator.core.inventory.draft import Draft, DraftHost, cluster_name, name_for
 from orchestrator.core.inventory.draft_text import text_of
 from orchestrator.core.inventory.inventory import Inventory
@@ -75,7 +76,7 @@ async def read_backup(snapshot: str, reporter: Reporter) -> Backup:
     async with located(parse_location(snapshot), reporter) as source:
         reporter.note(f"reading {source.address}")
         found = open_snapshot(source.path, reader, allow_unhashed=True)
-    return Backup({member.name: member.peer_urls for member in found.facts.members}, tuple(reader.nodes))
+    return Backup({member_key(it.name, it.peer_urls): it.peer_urls for it in found.facts.members}, tuple(reader.nodes))
 
 
 async def find_cluster(
@@ -93,6 +94,7 @@ async def find_cluster(
         nodes, unknown = await _nodes(cluster, view) if backup is None else (backup.nodes, ())
         members = backup.members if backup else members_of(view)
         hosts = hosts_of(view, login.address, members, nodes)
+    unknown += never_started(members)
     confirmed = seed.masters[0].host_key
     masters = tuple(replace(it, host_key=confirmed) if it.address == login.address else it for it in hosts.masters)
     draft = replace(

@@ -7,7 +7,7 @@ import re
 from orchestrator.core.hosts.http import parse_http
 from orchestrator.core.hosts.sockets import parse_address
 from orchestrator.core.hosts.trust import Certificate, Trust
-from orchestrator.core.hosts.view import LiveMember
+from orchestrator.core.hosts.view import LiveMember, member_key
 from orchestrator.etcd.contents import read_uid
 from orchestrator.etcd.members import (
     AnswerError,
@@ -35,12 +35,14 @@ def parse_live(facts: dict[str, str]) -> LiveMember | None:
         parse_http(facts.get(name, "")) for name in ("peer_members", "peer_version", "peer_hashkv", "client_health")
     )
     try:
-        answer, members = parse_hash_kv(hashkv.body), parse_members(peer.body)
+        answer = parse_hash_kv(hashkv.body)
+        members = {member_key(it.name, it.peer_urls): it for it in parse_members(peer.body)}
         return LiveMember(
             version=parse_versions(version.body).server,
             cluster_id=peer.headers.get("x-etcd-cluster-id", ""),
-            members={member.name: member.peer_urls for member in members},
-            learners=frozenset(member.name for member in members if member.is_learner),
+            members={key: member.peer_urls for key, member in members.items()},
+            ids={key: member.id for key, member in members.items()},
+            learners=frozenset(key for key, member in members.items() if member.is_learner),
             revision=answer.revision,
             hash_kv=answer.hash_kv,
             answers_clients=bool(health.body),

@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 
 from orchestrator.core.hosts.etcd_config import EtcdConfig
 from orchestrator.core.hosts.network import name_of
-from orchestrator.core.hosts.view import LiveMember, MasterView
+from orchestrator.core.hosts.view import LiveMember, MasterView, has_started
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.finding import Finding, block, warn
 from orchestrator.core.text import count
@@ -62,7 +62,7 @@ def _strangers(host: str, live: LiveMember, known: Collection[EtcdConfig], inven
     """Blocks if the running cluster has members that are neither masters nor lost."""
     masters = {etcd.member for etcd in known} | {etcd.peer_url for etcd in known}
     strangers = {
-        name or f"{urls[0]} (never started)": (name or urls[0], urls)
+        name if has_started(name, urls) else f"{name} (never started)": (name, urls)
         for name, urls in live.members.items()
         if not masters & {name, *urls}
     }

@@ -9,10 +9,11 @@ from dataclasses import dataclass
 from orchestrator.core import timeouts
 from orchestrator.core.hosts.network import is_address, name_of
 from orchestrator.core.hosts.questions import client_values, read_range
-from orchestrator.core.hosts.view import MasterView
+from orchestrator.core.hosts.view import MasterView, has_started
 from orchestrator.core.inventory.draft import DraftHost
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.outcome import Output
+from orchestrator.core.text import printable
 from orchestrator.etcd.kubernetes import Node, read_node
 from orchestrator.etcd.members import AnswerError
 from orchestrator.etcd.objects import ObjectError
@@ -28,7 +29,7 @@ NODE_BYTES = 1000
 """The memory for a Node and its lines in the inventory, without its names."""
 
 Members = Mapping[str, Sequence[str]]
-"""The peer URLs of each member, by its name."""
+"""The peer URLs of each member, by its ``member_key``."""
 
 
 def nodes_look(view: MasterView, after: str = "") -> Script:
@@ -72,6 +73,15 @@ def members_of(view: MasterView) -> Members:
     return {name: (url,) for name, url in view.member.config.initial_cluster.items()}
 
 
+def never_started(members: Members) -> tuple[str, ...]:
+    """A sentence for each member that was added and has never run: it may have no host, so it is no master."""
+    return tuple(
+        f"the host of the member at {printable(key)}, which has never started: add it to the masters if it exists"
+        for key, urls in members.items()
+        if not has_started(key, urls)
+    )
+
+
 @dataclass(frozen=True, slots=True)
 class Hosts:
     """The hosts of a cluster by role. Each has the name of its Node, if it has one."""
@@ -84,7 +94,7 @@ class Hosts:
 def hosts_of(view: MasterView, address: str, members: Members, nodes: Iterable[Node]) -> Hosts:
     """Find the role of each host. ``view`` is of the master that was asked, ``address`` where the laptop reaches it."""
     nodes = tuple(nodes)
-    found = [_master(view, address, name, urls, nodes) for name, urls in members.items()]
+    found = [_master(view, address, name, urls, nodes) for name, urls in members.items() if has_started(name, urls)]
     masters = tuple(sorted(found, key=lambda host: host.name))
     taken = {host.name for host in masters}
     others = tuple(node for node in nodes if node.name not in taken)

@@ -178,6 +178,6 @@ def test_member_added_since_makes_a_saved_plan_stale() -> None:
     views = masters(quorum=True)
     live = views[SECOND].member.live
     assert live is not None
-    added = replace(live, members=live.members | {"": ("https://10.20.0.99:2380",)})
+    added = replace(live, members=live.members | {"https://10.20.0.99:2380": ("https://10.20.0.99:2380",)})
     before, after = (facts_of(inventory(), it) for it in (views, views | {SECOND: altered(views[SECOND], live=added)}))
     assert [now.host for was, now in zip(before, after, strict=True) if was != now] == [SECOND]

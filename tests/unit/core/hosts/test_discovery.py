@@ -6,12 +6,14 @@ from dataclasses import replace
 
 import pytest
 
-from orchestrator.core.hosts.discovery import Hosts, hosts_of, members_of, nodes_look, read_nodes
+from orchestrator.core.hosts.discovery import Hosts, hosts_of, members_of, never_started, nodes_look, read_nodes
 from orchestrator.core.inventory.draft import DraftHost
 from orchestrator.core.model.outcome import Failure, Output
+from orchestrator.distros.member_answers import parse_live
 from orchestrator.etcd.kubernetes import Node
 from orchestrator.etcd.members import AnswerError
 from tests.unit.builders import altered, masters
+from tests.unit.distros.recordings import recorded
 
 VIEW = masters(quorum=True)["master-1"]
 MASTERS = tuple(Node(f"cp-{last}", "True", f"10.20.0.1{last}", is_control_plane=True) for last in (1, 2, 3))
@@ -60,3 +62,15 @@ def test_a_failed_look_at_nodes_says_why() -> None:
     with pytest.raises(AnswerError, match="the same page again"):
         read_nodes(Output(0, page), "node-1")
     assert nodes_look(VIEW).values["first"] != nodes_look(VIEW, "node-1").values["first"]
+
+
+def test_members_that_never_started_are_told_and_are_no_masters() -> None:
+    urls = ("https://10.20.0.98:2380", "https://10.20.0.99:2380")
+    facts = recorded("master")
+    head, body = facts["peer_members"].split("[", 1)
+    added = "".join(f'{{"id":{number},"peerURLs":["{url}"]}},' for number, url in enumerate(urls, 1))
+    live = parse_live(facts | {"peer_members": f"{head}[{added}{body}"})
+    assert live is not None
+    assert len(live.members) == 5
+    assert [host.name for host in found(view=altered(VIEW, live=live)).masters] == ["etcd0", "etcd1", "etcd2"]
+    assert all(url in told for url, told in zip(urls, never_started(live.members), strict=True))
