@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Iterator, Mapping
 
 from orchestrator.core.checks.volume import WAL_BYTES, by_disk
-from orchestrator.core.hosts.view import LiveMember, MasterView
+from orchestrator.core.hosts.view import LiveMember, MasterView, has_started
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.finding import Finding, block
-from orchestrator.core.text import count, size
+from orchestrator.core.text import count, printable, size
 
 _RESTORE = "restore a snapshot on all masters"
+_ON_ALL = "take a backup, and restore it on all masters: the new ones need only empty disks"
 PROGRAM_BYTES = 64 << 20
 """Space for etcd's own program; that of 3.5.1 has 24 MB."""
 
@@ -32,11 +34,48 @@ def check_join(views: Mapping[str, MasterView], host: str, *, aided: bool) -> tu
     if 2 * len(others) <= voters:
         what = f"{len(others)} of {count(voters, 'member')} healthy without it, which is not a quorum"
         return (block("quorum-missing", "", what, _RESTORE),)
+    in_the_way = tuple(_in_the_way(views, host, aided=aided))
     own = views[host].member
     if own.live and own.has_quorum and own.live.cluster_id == others[0].cluster_id:
         what = f"its member is healthy: it answers at revision {own.revision} and has a quorum"
-        return (block("member-healthy", host, what, "name the failed member", can_override=True),)
-    return tuple(_refusals(host, views[host], others[0], aided=aided))
+        return (block("member-healthy", host, what, "name the failed member", can_override=True), *in_the_way)
+    return (*_refusals(host, views[host], others[0], aided=aided), *in_the_way)
+
+
+def _in_the_way(views: Mapping[str, MasterView], host: str, *, aided: bool) -> Iterator[Finding]:
+    """Blocks for each listed member with which etcd would remove the failed one, and then refuse to add it.
+
+    etcd adds a member only while it is connected to every voter (etcd 3.5, server/etcdserver/server.go, mayAddMember),
+    and allows one learner. Without an agent a member joins as a learner.
+    """
+    well = [views[name] for name in carriers(views, host)]
+    live, own = well[0].member.live, _names(views[host])
+    assert live is not None
+    if not aided and any(key in own and not has_started(key, urls) for key, urls in live.members.items()):
+        return  # it is added already
+    known = own.union(*map(_names, well))
+    for key, urls in live.members.items():
+        if not known.isdisjoint((key, *urls)) or (aided and key in live.learners):
+            continue
+        why = "is a learner, and etcd allows only one" if key in live.learners else "is not seen to be healthy"
+        what = f"the member {printable(key)} {why}: etcd would not add the member of {host}"
+        way = _ON_ALL if aided else f"remove it, and let it join afterwards; on {well[0].host}: {_remove(well[0], key)}"
+        remedy = f"if it runs, and only its host does not answer: --override join-refused; else repair it, or {way}"
+        yield block("join-refused", "", what, remedy, can_override=True)
+
+
+def _remove(view: MasterView, key: str) -> str:
+    """The command that removes a member, for this master."""
+    etcd, live = view.member.config, view.member.live
+    assert etcd is not None and live is not None
+    login = ("--cacert", etcd.client_tls.ca, "--cert", etcd.peer_tls.cert, "--key", etcd.peer_tls.key)
+    words = ("--endpoints", etcd.client_url, *(login if etcd.client_tls.ca else ()))
+    return f"ETCDCTL_API=3 etcdctl {shlex.join((*words, 'member', 'remove', live.ids.get(key, 'ID')))}"
+
+
+def _names(view: MasterView) -> set[str]:
+    """The name and the peer URL of a master's member: the cluster lists it by one of them."""
+    return {view.member.config.member, view.member.config.peer_url} if view.member.config else set()
 
 
 def _refusals(host: str, view: MasterView, other: LiveMember, *, aided: bool) -> Iterator[Finding]:
@@ -48,8 +87,7 @@ def _refusals(host: str, view: MasterView, other: LiveMember, *, aided: bool) ->
         )
     if aided and _lists_others(view, other):
         what = "the cluster does not have the members that the manifests list: the agent's member may fail to join it"
-        remedy = "take a backup, and restore it on all masters: the new ones need only empty disks"
-        yield block("agent-joins", host, what, remedy)
+        yield block("agent-joins", host, what, _ON_ALL)
 
 
 def _lists_others(view: MasterView, live: LiveMember) -> bool:
@@ -62,8 +100,7 @@ def _lists_others(view: MasterView, live: LiveMember) -> bool:
 
 def _voters_without(view: MasterView, live: LiveMember) -> int:
     """The number of members that vote, without the one that joins: if it is listed, it is removed first."""
-    own = view.member.config
-    known = {own.member, own.peer_url} if own else set()
+    known = _names(view)
     return sum(name not in live.learners and known.isdisjoint((name, *urls)) for name, urls in live.members.items())
 
 

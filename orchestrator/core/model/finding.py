@@ -16,6 +16,7 @@ OVERRIDABLE = (
     "corrupt-alarm",
     "encryption-key",
     "etcd-servers",
+    "join-refused",
     "kubelet-down",
     "member-healthy",
     "missing-file",

@@ -295,3 +295,17 @@ def test_an_etcd_that_ends_has_not_joined(host: FakeHost) -> None:
         ended = cluster.join(1)
         assert (ended.returncode, "etcd ended before it had joined" in ended.stdout) == (1, True)
     assert not (host.folder / "joined").exists()
+
+
+@ONE_SHELL
+def test_etcd_adds_no_member_until_a_dead_voter_is_removed(host: FakeHost) -> None:
+    """What the check `join-refused` and its remedy rest on."""
+    cluster = Cluster(host, snapshots.tools_of(snapshots.OWN_VERSION), flags=())
+    asked, dead = cluster.asked, cluster.lost
+    with cluster.broken():
+        etcdctl = (str(cluster.tools.etcdctl), "--endpoints", asked.client_url, "member")
+        add = (*etcdctl, "add", "new", "--learner", "--peer-urls", "http://127.0.0.1:1")
+        assert b"unhealthy cluster" in subprocess.run(add, capture_output=True, check=False).stderr
+        subprocess.run((*etcdctl, "remove", f"{int(cluster.listed()[dead.peer_url]):x}"), check=True)
+        ended = cluster.readmit()
+        assert ended.returncode == 0, ended.stdout

@@ -68,7 +68,7 @@ def listing(*members: str, learners: frozenset[str] = frozenset()) -> dict[str, 
         (listing("etcd0", "etcd1"), False, []),
         (listing("etcd0", "etcd2"), True, []),
         (listing("etcd0", "gone"), False, ["quorum-missing"]),
-        (listing("etcd0", "gone", learners=frozenset(("gone",))), False, []),
+        (listing("etcd0", "gone", learners=frozenset(("gone",))), False, ["join-refused"]),
     ],
     ids=[
         "the second of one",
@@ -84,6 +84,27 @@ def test_a_cluster_grows_if_the_members_that_it_lists_are_a_quorum(
 ) -> None:
     """How many masters the inventory has does not matter: after a disaster the cluster lists fewer."""
     assert [finding.name for finding in check_join(seen, FAILED, aided=aided)] == said
+
+
+def test_another_dead_voter_blocks_before_the_member_is_removed() -> None:
+    seen = {
+        name: altered(view, live=view.member.live and replace(view.member.live, ids={"etcd4": "e4"}))
+        for name, view in listing("etcd0", "etcd1", "etcd2", "etcd4").items()
+    }
+    (found,) = check_join(seen, FAILED, aided=False)
+    assert (found.name, found.severity, found.can_override) == ("join-refused", Severity.BLOCK, True)
+    assert "the member etcd4 " in found.what
+    assert found.remedy.endswith(" member remove e4")
+    assert "restore it on all masters" in check_join(seen, FAILED, aided=True)[-1].remedy
+
+
+def test_member_that_is_added_already_is_not_blocked_by_a_dead_voter() -> None:
+    seen = listing("etcd0", "etcd2", "etcd4")
+    url = etcd_of(seen[FAILED]).peer_url
+    for name, view in seen.items():
+        if live := view.member.live:
+            seen[name] = altered(view, live=replace(live, members=live.members | {url: (url,)}))
+    assert check_join(seen, FAILED, aided=False) == ()
 
 
 def with_disks(
