@@ -63,14 +63,15 @@ class Sshd:
     port: int
     process: subprocess.Popen[bytes] | None = None
     max_sessions: int = 10
+    address: str = "127.0.0.1"
 
     @classmethod
-    def make(cls, folder: Path, *, max_sessions: int = 10) -> Sshd:
+    def make(cls, folder: Path, *, max_sessions: int = 10, address: str = "127.0.0.1") -> Sshd:
         folder.mkdir(parents=True, exist_ok=True)
         folder.chmod(0o755)
         make_key(folder / "host_key")
         (folder / "authorized_keys").write_text(make_key(folder / "id"))
-        server = cls(folder, free_port(), max_sessions=max_sessions)
+        server = cls(folder, free_port(), max_sessions=max_sessions, address=address)
         server.write_known_hosts()
         server.start()
         return server
@@ -89,7 +90,7 @@ class Sshd:
 
     def write_known_hosts(self) -> None:
         public = (self.folder / "host_key.pub").read_text()
-        self.known_hosts.write_text(f"[127.0.0.1]:{self.port} {public}")
+        self.known_hosts.write_text(f"[{self.address}]:{self.port} {public}")
 
     def start(self) -> None:
         program = shutil.which("sshd") or "/usr/sbin/sshd"
@@ -98,13 +99,13 @@ class Sshd:
         if os.getuid() == 0:
             Path("/run/sshd").mkdir(mode=0o755, exist_ok=True)
         config = self.folder / "sshd_config"
-        config.write_text(CONFIG.format(port=self.port, folder=self.folder, max_sessions=self.max_sessions))
+        text = CONFIG.format(port=self.port, folder=self.folder, max_sessions=self.max_sessions)
+        config.write_text(text.replace("ListenAddress 127.0.0.1", f"ListenAddress {self.address}"))
         argv = [program, "-D", "-f", str(config), "-E", str(self.folder / "log")]
         self.process = subprocess.Popen(argv, stdin=subprocess.DEVNULL)
         for _ in range(200):
-            with socket.socket() as probe:
-                if probe.connect_ex(("127.0.0.1", self.port)) == 0:
-                    return
+            with contextlib.suppress(OSError), socket.create_connection((self.address, self.port)):
+                return
             if self.process.poll() is not None:
                 break
             time.sleep(0.02)

@@ -111,3 +111,12 @@ def test_each_pattern_compiles_and_names_another_phrase() -> None:
 def test_messages_are_found_and_docstrings_are_not() -> None:
     source = '"""Doc string."""\nraise Error(f"{host} is no host", "one word")\nx = "word"\n'
     assert list(messages(source)) == [(2, "{} is no host"), (2, "one word")]
+
+
+def test_nothing_tells_to_install_this_program_by_its_name() -> None:
+    """On PyPI the name `orchestrator` is not ours: pip would install a stranger's code."""
+    by_name = re.compile(r"pipx? install( +-\S+)* +['\"]?orchestrator\b(?![-/])")
+    assert by_name.search("pip install -U 'orchestrator[age]'")
+    texts = [text for module in MODULES for _, text in messages(read(module))]
+    texts += [*HELP.values(), *(read(path) for path in (*SCRIPTS, *ALL_PAGES))]
+    assert [found[0] for text in texts if (found := by_name.search(text))] == []
