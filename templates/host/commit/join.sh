@@ -14,6 +14,7 @@
 {% include "host/lib/wal.sh" %}
 {% include "host/lib/etcd_tools.sh" %}
 {% include "host/lib/as_etcd.sh" %}
+{% include "host/lib/no_etcd_settings.sh" %}
 user=${owner%% *}
 done=$STATE/$RUN/joined data=${member%/*}
 socket=kr-$RUN:0 # in its folder: etcd accepts only HOST:PORT as an address (etcd 3.5, client/pkg/types/urls.go)
