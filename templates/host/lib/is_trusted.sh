@@ -8,7 +8,8 @@ open_parts() (
     case $1 in
     /proc/*/root/*) root=${1%%/root/*}/root rest=${1#*/root/} ;;
     /*) ;;
-    *) exit 1 ;;
+    '') exit 1 ;;
+    *) rest=$PWD/$1 ;;
     esac
     me=$(stat -L -c %u:%g /proc/self)
     while [ -n "$rest" ]; do
