@@ -49,7 +49,7 @@ their data and had the last write.
 
 A leader that is told to stop hands over to a member that it is connected to. If that member stops
 too, the leader may wait 5 s and two election timeouts. So a restore stops the leader last. SIGKILL
-would save another second, but the old data is the way back, and etcd closes it only after SIGTERM.
+would save another second, but `abort` needs the old data, and etcd closes it only after SIGTERM.
 A restore sends SIGKILL to an etcd that has not ended after a minute.
 """
 
@@ -99,7 +99,7 @@ def _leads(member: Member) -> bool:
 
 
 def took_s(tools: Tools, before: Way | None, way: Way) -> float:
-    """One round. Raises AssertionError if the way back is lost."""
+    """One round. Raises AssertionError if the data has lost the write."""
     cluster = snapshots.members("a", "b", "c")
     with tempfile.TemporaryDirectory() as folder:
         with serving(cluster, Path(folder), tools) as processes:

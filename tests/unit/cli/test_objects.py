@@ -8,6 +8,7 @@ import signal
 import subprocess
 import sys
 from collections.abc import Sequence
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -138,7 +139,8 @@ def test_no_signal_leaves_a_decrypted_snapshot(path: Path, tmp_path: Path, numbe
     (tmp_path / "etcdutl").write_text("#!/bin/sh\n: >begun\nexec sleep 60\n")
     (tmp_path / "etcdutl").chmod(0o755)
     argv = [sys.executable, "-m", "orchestrator", "rehearse", str(file), f"--identity={key}", f"--etcd={tmp_path}"]
-    process = subprocess.Popen(argv, env=environment(home), stderr=subprocess.DEVNULL)
+    without_nohup = partial(signal.signal, signal.SIGHUP, signal.SIG_DFL)
+    process = subprocess.Popen(argv, env=environment(home), stderr=subprocess.DEVNULL, preexec_fn=without_nohup)
     wait_until(lambda: any(home.glob("*/begun")))
     os.kill(process.pid, number)
     assert process.wait() == (-number if number == signal.SIGKILL else 128 + number)
