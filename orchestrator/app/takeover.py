@@ -18,13 +18,13 @@ LOOK_EVERY_S = 10.0
 
 async def await_silence(cluster: Cluster, known: Known) -> Known:
     """Return the run as it is once nobody holds it. Raises LockedError if the holder is heard, or ends the run."""
-    state, silent_s = known.state, -math.inf  # a host whose clock was set back counts from below 0
+    state, silent_s = known.state, -1
     while claim := heard(state.claims.values()):
         assert claim.silent_s is not None
         if is_abandoned(run_folder(cluster.inventory.cluster, state.run), state.newest_name):
             cluster.reporter.note(f"run {state.run}: its process on this laptop is gone; taking over")
             break
-        if claim.silent_s < silent_s:
+        if claim.silent_s <= silent_s:  # a silence that does not grow would be waited for without end
             refuse_held(state)
         silent_s = claim.silent_s
         left_s = math.ceil(SILENT_S) - silent_s
