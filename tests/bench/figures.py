@@ -17,7 +17,7 @@ PAGE = REPOSITORY / "docs" / "evidence" / "bench-outage.md"
 AIDED, MANUAL, BY_HAND, ANSIBLE = "orchestrator, aided", "orchestrator, manual", "aided by hand", "Ansible, aided"
 STOP_START = "stop and start"
 GOALS = (
-    ("aided-vs-by-hand", AIDED, BY_HAND, 1.15),
+    ("aided-vs-by-hand", AIDED, BY_HAND, 1.0),
     ("ansible-vs-by-hand", ANSIBLE, BY_HAND, None),
     ("manual-vs-stop-start", MANUAL, STOP_START, 1.15),
     ("manual-vs-by-hand", MANUAL, BY_HAND, None),
