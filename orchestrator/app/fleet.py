@@ -11,7 +11,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from orchestrator.adapters.local_processes import LocalProcesses
-from orchestrator.app.fleet_cluster import ClusterTask, action_of, do_task
+from orchestrator.app.fleet_cluster import action_of, do_task
+from orchestrator.app.fleet_task import ClusterTask
 from orchestrator.core.inventory.fleet import FleetCluster
 from orchestrator.core.report.fleet import ClusterResult, FleetAction, Verdict
 from orchestrator.core.text import count, duration, listed

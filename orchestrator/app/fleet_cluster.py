@@ -6,15 +6,14 @@ from __future__ import annotations
 import asyncio
 import hashlib
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
-from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from orchestrator.adapters.inventory_file import load_inventory
 from orchestrator.adapters.screen.reporters import QuietReporter
-from orchestrator.app.catalog import latest_scheduled, newest_at
+from orchestrator.app.fleet_task import Action, ClusterTask, Found, newest
 from orchestrator.app.located import Located
 from orchestrator.app.rehearsal import rehearse
 from orchestrator.app.snapshot_locations import fetch, open_location, private_spool_for
@@ -23,35 +22,14 @@ from orchestrator.core.inventory.fleet import BackupPolicy
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.report.fleet import ClusterResult, FleetAction, verdict_of
 from orchestrator.core.report.rehearsal import rehearsal_lines
-from orchestrator.core.snapshots.as_recorded import other_file, other_packed_file, very_newest_of
+from orchestrator.core.snapshots.as_recorded import other_file, other_packed_file
 from orchestrator.core.snapshots.backups import Kept
 from orchestrator.core.snapshots.inspection import verification_lines
-from orchestrator.core.snapshots.locations import Location, parse_location
+from orchestrator.core.snapshots.locations import Location
 from orchestrator.errors import OrchestratorError, RefusedError, UsageError
-from orchestrator.etcd.frozen import Frozen
 
 if TYPE_CHECKING:
     from orchestrator.app.cluster import Cluster
-
-
-class ClusterTask(Frozen):
-    """What to do with one cluster. ``etcd`` is the folder of etcd's programs for a rehearsal; empty for the PATH.
-    ``zone`` is what a worker on another machine must have. Nothing in a task is secret."""
-
-    action: FleetAction
-    inventory: str
-    policy: BackupPolicy
-    zone: str = ""
-    etcd: str = ""
-
-
-@dataclass(frozen=True, slots=True)
-class Found:
-    """What to tell of a cluster. ``taken_at_s`` is the time of its backup, ``error`` what is wrong."""
-
-    what: str
-    taken_at_s: float | None = None
-    error: OrchestratorError | None = None
 
 
 def do_task(text: str) -> str:
@@ -75,9 +53,6 @@ def do_task(text: str) -> str:
         exit_code=found.error.exit_code if found.error else 0,
         next=following.line(task.inventory) if following and following.kind != "again" else "",
     ).model_dump_json()
-
-
-Action = Callable[[Inventory, ClusterTask], Found]
 
 
 def _verify(inventory: Inventory, task: ClusterTask) -> Found:
@@ -127,15 +102,6 @@ async def _sha256(location: Location, cluster: Cluster | None) -> str:
         async for chunk in stored.chunks():
             digest.update(chunk)
     return digest.hexdigest()
-
-
-async def newest(inventory: Inventory, policy: BackupPolicy, cluster: Cluster | None = None) -> tuple[Location, Kept]:
-    """The newest backup of a cluster; ``cluster`` is for one that a master has. Raises OrchestratorError, also if it is
-    incomplete."""
-    if policy.backups:
-        return await newest_at(parse_location(policy.backups), inventory.cluster, pick=very_newest_of)
-    assert cluster is not None
-    return await latest_scheduled(cluster, very_newest_of)
 
 
 def action_of(name: FleetAction) -> Action:

@@ -10,7 +10,7 @@ from orchestrator.adapters.stores.packed import packing_of
 from orchestrator.app import checking, history
 from orchestrator.app.backups import back_up
 from orchestrator.app.cluster import Cluster, open_cluster
-from orchestrator.app.fleet_cluster import Action, Found, newest
+from orchestrator.app.fleet_task import Action, Found, newest
 from orchestrator.app.snapshot_locations import open_store
 from orchestrator.core.inventory.fleet import BackupPolicy
 from orchestrator.core.inventory.inventory import Inventory

@@ -10,7 +10,8 @@ from contextlib import suppress
 
 from orchestrator.adapters.local_processes import LocalProcesses, interrupt_if_orphaned
 from orchestrator.app.fleet import result_of
-from orchestrator.app.fleet_cluster import ClusterTask, action_of, do_task
+from orchestrator.app.fleet_cluster import action_of, do_task
+from orchestrator.app.fleet_task import ClusterTask
 
 
 async def serve() -> None:

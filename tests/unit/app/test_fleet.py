@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from orchestrator.app.fleet import result_of, tasks_of
-from orchestrator.app.fleet_cluster import ClusterTask
+from orchestrator.app.fleet_task import ClusterTask
 from orchestrator.core.inventory.fleet import BackupPolicy, FleetCluster
 from orchestrator.core.report.fleet import ClusterResult, Verdict
 
