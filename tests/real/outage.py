@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 
 CONTROL_PLANE = ("kube-apiserver", "kube-controller", "kube-scheduler", "etcd")
 """Programs that serve or change the cluster's state, as /proc/PID/comm has them: 15 characters."""
+BRIEF_S = 0.3
 
 
 @dataclass(frozen=True, slots=True)
@@ -20,6 +21,11 @@ class Life:
     pid: int
     started: float
     ended: float | None
+
+    @property
+    def is_brief(self) -> bool:
+        """Whether only a look or two have seen it. Its end may be before its start: that is noted after the look."""
+        return self.ended is not None and self.started > 0 and self.ended - self.started < BRIEF_S
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,9 +49,9 @@ class Summary:
     def lingering(self) -> tuple[Life, ...]:
         """API servers that lived through a change of their host's etcd: they served the old one and met the new one.
 
-        Where etcd is a program of the host, `etcd --version` is seen once, too; it serves nobody.
+        Where etcd is a program of the host, `etcd --version` is seen for a moment, too; it serves nobody.
         """
-        etcds = [life for life in self.lives if life.program == "etcd" and life.ended != life.started]
+        etcds = [life for life in self.lives if life.program == "etcd" and not life.is_brief]
         return tuple(
             api
             for api in self.lives

@@ -86,14 +86,15 @@ def test_api_server_that_ends_before_etcd_starts_does_not_linger() -> None:
     assert summary.lingering() == ()
 
 
-def test_a_question_for_etcds_version_is_no_etcd() -> None:
+@pytest.mark.parametrize("last_seen", [70.9, 71, 71.1])
+def test_a_question_for_etcds_version_is_no_etcd(last_seen: float) -> None:
     summary = read(
         _lines(
             _sample(0, "m1", "ok"),
             _change(20, "started", "etcd", 12),
             _change(21, "started", "kube-apiserver", 13),
             _change(71, "started", "etcd", 99),
-            _change(71, "ended", "etcd", 99),
+            _change(last_seen, "ended", "etcd", 99),
         )
     )
     assert summary.lingering() == ()
