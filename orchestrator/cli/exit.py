@@ -75,14 +75,12 @@ def run_command(work: Callable[[], Coroutine[Any, Any, None]], inventory: Path |
     except OrchestratorError as error:
         fail(error, inventory)
     except (KeyboardInterrupt, asyncio.CancelledError):
-        from orchestrator.app.terminal import last_signal
+        from orchestrator.app.terminal import last_signal, signal_met_a_run
 
-        left = InterruptedRunError(
-            "aborted; steps already running on hosts will finish on their own",
-            ours("resume"),
-            signal_number=last_signal() or signal.SIGINT,
-        )
-        fail(left, inventory)
+        what, following = "interrupted", again()
+        if signal_met_a_run():
+            what, following = "aborted; steps already running on hosts will finish on their own", ours("resume")
+        fail(InterruptedRunError(what, following, signal_number=last_signal() or signal.SIGINT), inventory)
 
 
 _answered = False

@@ -1,0 +1,32 @@
+"""After Ctrl-C, `next:` names `resume` only if there is a run."""
+
+from __future__ import annotations
+
+import asyncio
+import signal
+from pathlib import Path
+
+import pytest
+
+from orchestrator.app import terminal
+from orchestrator.cli.exit import run_command
+from orchestrator.engine.stop import Stop
+
+
+@pytest.mark.parametrize(("has_begun", "command"), [(False, "check"), (True, "resume")])
+def test_next_command(
+    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], has_begun: bool, command: str
+) -> None:
+    monkeypatch.setattr("sys.argv", ["orchestrator", "check"])
+    monkeypatch.setattr(terminal, "_last_signal", 0)  # so that later tests get both back
+    monkeypatch.setattr(terminal, "_met_a_run", False)
+
+    async def work() -> None:
+        with terminal.stop_on_signals(Stop(gracefully=has_begun)):
+            signal.raise_signal(signal.SIGINT)
+            signal.raise_signal(signal.SIGINT)
+            await asyncio.sleep(60)
+
+    with pytest.raises(SystemExit, match="130"):
+        run_command(work, Path("prod.yml"))
+    assert f"next: orchestrator {command}" in capsys.readouterr().err
