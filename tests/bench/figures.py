@@ -45,7 +45,7 @@ _PAGE = """# The outage of a restore
 ```
 
 All figures are seconds. *Outage* is each contender's own figure. `orchestrator` reports it: from
-the first stopped service to the last proven member, without its fixed dwell of {dwell:g} s. By
+the first stopped service to the last ready API server, without its dwell of {dwell:g} s. By
 hand: from the first command to the last right answer. Ansible: from the first stopped service to
 the end of the playbook. *Seen from outside* includes the dwell: an observer asks systemd for the
 first stop and the members for the snapshot's HashKV. *Stop*, *work* and *start* are its three
