@@ -53,7 +53,7 @@ member=$!
     kill -KILL "$member"
     cd / && rm -rf "$1" "$4"
 }} <&3 2>/dev/null &
-wait "$member"
+wait "$member" 2>/dev/null # dash would print "Terminated"
 : >{_ENDED}
 wait
 wait # a signal ends the first one early
