@@ -10,7 +10,7 @@ from orchestrator.app.catalog import latest_scheduled, newest_at
 from orchestrator.core.inventory.fleet import BackupPolicy
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.report.fleet import FleetAction
-from orchestrator.core.snapshots.as_recorded import very_newest_of
+from orchestrator.core.snapshots.as_recorded import strict_newest_of
 from orchestrator.core.snapshots.backups import Kept
 from orchestrator.core.snapshots.locations import Location, parse_location
 from orchestrator.errors import OrchestratorError
@@ -47,6 +47,6 @@ async def newest(inventory: Inventory, policy: BackupPolicy, cluster: Cluster | 
     """The newest backup of a cluster; ``cluster`` is for one that a master has. Raises OrchestratorError, also if it is
     incomplete."""
     if policy.backups:
-        return await newest_at(parse_location(policy.backups), inventory.cluster, pick=very_newest_of)
+        return await newest_at(parse_location(policy.backups), inventory.cluster, pick=strict_newest_of)
     assert cluster is not None
-    return await latest_scheduled(cluster, very_newest_of)
+    return await latest_scheduled(cluster, strict_newest_of)

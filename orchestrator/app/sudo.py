@@ -41,7 +41,7 @@ class SudoPasswords:
                 f"{host.name}: sudo needs a password, but there is no terminal to ask on; "
                 f"set {FILE} to a file that only you can read"
             )
-        again = " (Enter: the same again)" if self._last else ""
+        again = " (Enter repeats the last one)" if self._last else ""
         typed = await ask_secret(f"sudo password for {_user(host)} on {host.name}{again}: ")
         if typed is None:
             raise LoginError(f"{host.name}: sudo needs a password, but none was typed")

@@ -24,7 +24,7 @@ async def await_silence(cluster: Cluster, known: Known) -> Known:
         if is_abandoned(run_folder(cluster.inventory.cluster, state.run), state.newest_name):
             cluster.reporter.note(f"run {state.run}: its process on this laptop is gone; taking over")
             break
-        if claim.silent_s <= silent_s:  # a silence that does not grow would be waited for without end
+        if claim.silent_s <= silent_s:  # also if it is equal: else this loop might never end
             refuse_held(state)
         silent_s = claim.silent_s
         left_s = math.ceil(SILENT_S) - silent_s

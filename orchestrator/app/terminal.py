@@ -12,7 +12,7 @@ from pathlib import Path
 
 from orchestrator.engine.stop import Stop
 
-_last_signal, _met_a_run = 0, False
+_last_signal, _during_a_run = 0, False
 
 
 def last_signal() -> int:
@@ -20,9 +20,9 @@ def last_signal() -> int:
     return _last_signal
 
 
-def signal_met_a_run() -> bool:
+def interrupted_a_run() -> bool:
     """Whether a plan was being carried out at that signal: only then is there something to resume."""
-    return _met_a_run
+    return _during_a_run
 
 
 class stop_on_signals:  # noqa: N801 - used as a statement
@@ -46,8 +46,8 @@ class stop_on_signals:  # noqa: N801 - used as a statement
             signal.signal(number, handler)
 
     def _handle(self, number: int) -> None:
-        global _last_signal, _met_a_run
-        _last_signal, _met_a_run = number, self._stop.gracefully
+        global _last_signal, _during_a_run
+        _last_signal, _during_a_run = number, self._stop.gracefully
         again = bool(self._stop.signal_number)
         self._stop.signal_number = number
         if again or number == signal.SIGHUP or not self._stop.gracefully:
@@ -67,7 +67,7 @@ async def ask(question: str) -> str:
 
 
 async def ask_secret(question: str) -> str | None:
-    """Read one line that the terminal does not show; None after Ctrl-D. A signal could not end `getpass`."""
+    """Read one line that the terminal does not show; None after Ctrl-D. Unlike `getpass`, a signal ends it."""
     before = termios.tcgetattr(sys.stdin)
     hidden = before.copy()
     hidden[tty.LFLAG] = before[tty.LFLAG] & ~termios.ECHO | termios.ECHONL

@@ -75,10 +75,10 @@ def run_command(work: Callable[[], Coroutine[Any, Any, None]], inventory: Path |
     except OrchestratorError as error:
         fail(error, inventory)
     except (KeyboardInterrupt, asyncio.CancelledError):
-        from orchestrator.app.terminal import last_signal, signal_met_a_run
+        from orchestrator.app.terminal import interrupted_a_run, last_signal
 
         what, following = "interrupted", again()
-        if signal_met_a_run():
+        if interrupted_a_run():
             what, following = "aborted; steps already running on hosts will finish on their own", ours("resume")
         fail(InterruptedRunError(what, following, signal_number=last_signal() or signal.SIGINT), inventory)
 
@@ -95,7 +95,7 @@ def print_json(document: Document) -> None:
 
 
 def warn(text: str) -> None:
-    """Say what is missing in the command's output. That is no progress: `--quiet` does not hide it."""
+    """Say what is missing in the command's output. `--quiet` hides only progress, so it shows this."""
     from orchestrator.core.text import printable
 
     print(f"warning: {printable(text)}", file=sys.stderr, flush=True)

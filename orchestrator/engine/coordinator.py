@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from orchestrator.core.model.outcome import Answer, Ended, Verdict
 from orchestrator.core.model.plan import Order, Pause, Phase, Plan, Probe, Push, Step
 from orchestrator.core.model.step_name import PhaseName, StepName
-from orchestrator.core.runs.late import STARTING, ask_others, next_phase, offering_late, without_late
+from orchestrator.core.runs.late import STARTING, ask_others, next_phase, with_late_advice, without_late
 from orchestrator.core.runs.progress import (
     batches,
     by_host,
@@ -112,7 +112,7 @@ class Coordinator:
         await self._late.record()
         for phase in self.plan.phases[next_phase(self.plan, records) :]:
             if self._runner.time_has_passed:
-                await self._late.before(phase.name)
+                await self._late.after_pause(phase.name)
             await self._phase(without_late(phase, self._late.hosts))
         self._late.refuse_end()
         return self.result
@@ -175,15 +175,15 @@ class Coordinator:
         if failed:
             has_begun = any(end.ok for end in ends)
             hosts = [end.step.host for end in failed if has_begun and end.outcome]
-            raise self._offering_late(failure_of(phase.name, failed, self.plan.run), phase, hosts)
+            raise self._with_late_advice(failure_of(phase.name, failed, self.plan.run), phase, hosts)
 
     async def _chain(self, steps: Sequence[Step], phase: Phase) -> Sequence[StepEnd]:
         return await self._late.chain(phase.name, steps, lambda: self._runner.chain(steps, phase))
 
-    def _offering_late(self, error: OrchestratorError, phase: Phase, hosts: Sequence[str]) -> OrchestratorError:
-        return (
-            offering_late(error, self.plan, {*hosts, *self._late.hosts}) if hosts and phase.name in STARTING else error
-        )
+    def _with_late_advice(self, error: OrchestratorError, phase: Phase, hosts: Sequence[str]) -> OrchestratorError:
+        if not hosts or phase.name not in STARTING:
+            return error
+        return with_late_advice(error, self.plan, {*hosts, *self._late.hosts})
 
     async def _roll(self, phase: Phase) -> None:
         """Run batch after batch, until more hosts have failed than the plan allows. Failures keep the run open."""
@@ -242,7 +242,7 @@ class Coordinator:
         self.result.dwell_s += now - min(dwells_from, default=now)
         self._check_stop()
         if verdict.answer is not Answer.YES:
-            raise self._offering_late(shut(phase.name, verdict, self.plan.run), phase, verdict.silent)
+            raise self._with_late_advice(shut(phase.name, verdict, self.plan.run), phase, verdict.silent)
         if phase.name is PhaseName.STOP:
             self.result.etcd_down_at_s = now
         if phase.name is PhaseName.START:

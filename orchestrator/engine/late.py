@@ -11,7 +11,7 @@ from orchestrator.core.inventory.declared import LateMaster
 from orchestrator.core.model.outcome import Command, Ended
 from orchestrator.core.model.plan import Plan, Step
 from orchestrator.core.model.step_name import PhaseName
-from orchestrator.core.runs.late import BALANCER, STARTING, marker_of, may_go_on, may_leave, options_for
+from orchestrator.core.runs.late import BALANCER, STARTING, marker_of, may_go_on, may_go_on_without, options_for
 from orchestrator.core.runs.progress import resume
 from orchestrator.core.runs.result import StepEnd
 from orchestrator.core.text import listed
@@ -35,7 +35,7 @@ class Late:
     _told: frozenset[str] = frozenset()
     _up: frozenset[str] = frozenset()  # masters whose member is proven
 
-    async def before(self, phase: PhaseName) -> None:
+    async def after_pause(self, phase: PhaseName) -> None:
         """Leave the masters that fell silent during a pause: the first step of every other master asks them."""
         if self._applies(phase) and self._decides:
             await self._leave_silent(self.plan.masters)
@@ -113,7 +113,7 @@ class Late:
 
     def _leave(self, masters: frozenset[str], why: str) -> bool:
         """Go on without these masters if the policy says so, or tell the operator how to. False if the run waits."""
-        if not masters or not may_leave(self.plan, masters | self.hosts):
+        if not masters or not may_go_on_without(self.plan, masters | self.hosts):
             return False
         what = f"{listed(sorted(masters))} {why}"
         if self._decides:

@@ -80,7 +80,7 @@ def may_go_on(plan: Plan, masters: Collection[str]) -> bool:
     return plan.kind == "restore" and plan.strategy == "manual" and 2 * len(masters) > len(plan.members)
 
 
-def may_leave(plan: Plan, late: Collection[str]) -> bool:
+def may_go_on_without(plan: Plan, late: Collection[str]) -> bool:
     """Whether all of these are masters, and the others may serve without them."""
     return set(late) <= set(plan.masters) and may_go_on(plan, set(plan.masters) - set(late))
 
@@ -90,9 +90,9 @@ def options_for(late: Collection[str]) -> list[str]:
     return [word for host in sorted(late) for word in ("--late", host)]
 
 
-def offering_late(error: OrchestratorError, plan: Plan, late: Collection[str]) -> OrchestratorError:
-    """The error of a run that has begun to start, and how the others can serve without these masters, if they can."""
-    if not late or not may_leave(plan, late) or not isinstance(error, HaltedError | UnreachableError):
+def with_late_advice(error: OrchestratorError, plan: Plan, late: Collection[str]) -> OrchestratorError:
+    """The error with advice to use `--late`, if the others can serve without these masters."""
+    if not late or not may_go_on_without(plan, late) or not isinstance(error, HaltedError | UnreachableError):
         return error
     advice = f"with `resume {' '.join(options_for(late))}` the others serve without it for now"
     return type(error)(with_advice(error.message, advice), error.next_step)

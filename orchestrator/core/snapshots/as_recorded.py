@@ -8,7 +8,7 @@ from orchestrator.core.snapshots.backups import Kept, newest_of
 from orchestrator.errors import NextStep, RefusedError
 
 
-def very_newest_of(found: Iterable[Kept], cluster: str, place: str, following: NextStep, now_s: float) -> Kept:
+def strict_newest_of(found: Iterable[Kept], cluster: str, place: str, following: NextStep, now_s: float) -> Kept:
     """Like ``newest_of``, but raises RefusedError if the newest backup is not good. A restore takes the one before it;
     whoever asks how the backups are must learn of it."""
     own = [it for it in found if not it.facts or it.facts.cluster == cluster]

@@ -19,7 +19,7 @@ def test_next_command(
 ) -> None:
     monkeypatch.setattr("sys.argv", ["orchestrator", "check"])
     monkeypatch.setattr(terminal, "_last_signal", 0)  # so that later tests get both back
-    monkeypatch.setattr(terminal, "_met_a_run", False)
+    monkeypatch.setattr(terminal, "_during_a_run", False)
 
     async def work() -> None:
         with terminal.stop_on_signals(Stop(gracefully=has_begun)):
