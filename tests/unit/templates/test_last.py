@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import socket
 import threading
 from collections.abc import Iterator
 from dataclasses import replace
@@ -70,6 +71,21 @@ def test_a_leader_waits_until_the_others_are_gone(host: FakeHost, members: Runni
     assert waiting.is_alive(), "one is connected still"
     members[followers[1]].close()
     waiting.join()
+    assert ended[0].returncode == 0
+    assert len(host.calls) < MOST_SLEEPS, "it did not wait in vain"
+
+
+def test_a_leader_without_a_quorum_does_not_wait_for_a_frozen_member(host: FakeHost, members: Running) -> None:
+    (leader,) = (member for member in members if leads(member))
+    count_sleeps(host)
+    with socket.create_connection((leader.peer_address, leader.peer_port)):  # as a frozen member leaves it
+        ended: list[Ended] = []
+        waiting = threading.Thread(target=lambda: ended.append(last(host, leader)))
+        waiting.start()
+        waiting.join(1)
+        for follower in members.keys() - {leader}:
+            members[follower].close()
+        waiting.join()
     assert ended[0].returncode == 0
     assert len(host.calls) < MOST_SLEEPS, "it did not wait in vain"
 
