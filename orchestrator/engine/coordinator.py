@@ -7,13 +7,13 @@ from the judges (`core.proof.judges`), and the next step from the plan.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from orchestrator.core.model.outcome import Answer, Ended, Verdict
 from orchestrator.core.model.plan import Order, Pause, Phase, Plan, Probe, Push, Step
 from orchestrator.core.model.step_name import PhaseName, StepName
-from orchestrator.core.runs.late import STARTING, ask_others, next_phase, with_late_advice, without_late
+from orchestrator.core.runs.late import ask_others, can_wait, missed_phases, next_phase, with_late_advice, without_late
 from orchestrator.core.runs.progress import (
     batches,
     by_host,
@@ -110,10 +110,9 @@ class Coordinator:
         for host in {step.host for phase in self.plan.phases for step in phase.steps} & self.remotes.keys():
             self.remotes[host].get_ready()
         await self._late.record()
-        for phase in self.plan.phases[next_phase(self.plan, records) :]:
-            if self._runner.time_has_passed:
-                await self._late.after_pause(phase.name)
-            await self._phase(without_late(phase, self._late.hosts))
+        await self._phases(missed_phases(self.plan, records))
+        self.result.etcd_down_at_s = None  # the others' etcd has stopped in an earlier attempt
+        await self._phases(self.plan.phases[next_phase(self.plan, records) :])
         self._late.refuse_end()
         return self.result
 
@@ -132,6 +131,13 @@ class Coordinator:
                 raise HaltedError(text, resume(self.plan.run))
 
     # --- phases ---------------------------------------------------------------------------------------
+
+    async def _phases(self, phases: Iterable[Phase]) -> None:
+        for phase in tuple(phases):
+            if self._runner.time_has_passed:
+                await self._late.after_pause(phase)
+            await self._phase(without_late(phase, self._late.hosts))
+            await self._late.record()  # before the next phase: its markers say that this one is done on all others
 
     async def _phase(self, phase: Phase) -> None:
         self._check_stop()
@@ -156,9 +162,8 @@ class Coordinator:
         self._check_stop()
         if phase.barrier:
             await self._barrier(phase, phase.barrier)
-        if phase.name in STARTING:
+        if phase.name in (PhaseName.START, PhaseName.API):
             self.result.up_at_s = self.clock.monotonic()
-            await self._late.record()
 
     async def _steps(self, phase: Phase) -> None:
         ends: list[StepEnd] = []
@@ -174,14 +179,14 @@ class Coordinator:
             await self._give_back([end.step.host for end in ends if end.ok])
         if failed:
             has_begun = any(end.ok for end in ends)
-            hosts = [end.step.host for end in failed if has_begun and end.outcome]
+            hosts = [end.step.host for end in failed if has_begun and end.outcome and can_wait(end.step)]
             raise self._with_late_advice(failure_of(phase.name, failed, self.plan.run), phase, hosts)
 
     async def _chain(self, steps: Sequence[Step], phase: Phase) -> Sequence[StepEnd]:
-        return await self._late.chain(phase.name, steps, lambda: self._runner.chain(steps, phase))
+        return await self._late.chain(phase, steps, lambda: self._runner.chain(steps, phase))
 
     def _with_late_advice(self, error: OrchestratorError, phase: Phase, hosts: Sequence[str]) -> OrchestratorError:
-        if not hosts or phase.name not in STARTING:
+        if not hosts or not phase.by_quorum:
             return error
         return with_late_advice(error, self.plan, {*hosts, *self._late.hosts})
 
@@ -236,7 +241,7 @@ class Coordinator:
         while verdict is None:
             probe = ask_others(barrier, self._late.hosts)
             hosts = {look.host for look in probe.looks}
-            verdict = await self._late.outwait(phase.name, hosts, self._looks.poll(probe, wait, since))
+            verdict = await self._late.outwait(phase, hosts, self._looks.poll(probe, wait, since))
         self._log("barrier", phase=phase.name, answer=verdict.answer, reasons=verdict.reasons)
         now = self._opened_at_s[phase.name] = self.clock.monotonic()
         self.result.dwell_s += now - min(dwells_from, default=now)

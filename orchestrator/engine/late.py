@@ -1,4 +1,4 @@
-"""Goes on without a master that does not come up with the others: `core.runs.late` says why that is safe."""
+"""Goes on without a master that does not keep up with the others: `core.plans.late` says when that is safe."""
 
 from __future__ import annotations
 
@@ -9,9 +9,8 @@ from typing import Any, TypeVar
 
 from orchestrator.core.inventory.declared import LateMaster
 from orchestrator.core.model.outcome import Command, Ended
-from orchestrator.core.model.plan import Plan, Step
-from orchestrator.core.model.step_name import PhaseName
-from orchestrator.core.runs.late import BALANCER, STARTING, marker_of, may_go_on, may_go_on_without, options_for
+from orchestrator.core.model.plan import Phase, Plan, Step
+from orchestrator.core.runs.late import balancer_advice, can_wait, marker_of, may_go_on, may_go_on_without, options_for
 from orchestrator.core.runs.progress import resume
 from orchestrator.core.runs.result import StepEnd
 from orchestrator.core.text import listed
@@ -33,21 +32,26 @@ class Late:
     clock: Clock
     hosts: frozenset[str]
     _told: frozenset[str] = frozenset()
+    _recorded: frozenset[str] = frozenset()
     _up: frozenset[str] = frozenset()  # masters whose member is proven
 
-    async def after_pause(self, phase: PhaseName) -> None:
+    async def after_pause(self, phase: Phase) -> None:
         """Leave the masters that fell silent during a pause: the first step of every other master asks them."""
-        if self._applies(phase) and self._decides:
+        if self._applies(phase) and all(map(can_wait, phase.steps)) and self._decides:
             await self._leave_silent(self.plan.masters)
 
     async def chain(
-        self, phase: PhaseName, steps: Sequence[Step], run: Callable[[], Coroutine[Any, Any, list[StepEnd]]]
+        self, phase: Phase, steps: Sequence[Step], run: Callable[[], Coroutine[Any, Any, list[StepEnd]]]
     ) -> Sequence[StepEnd]:
         """The ends of a host's steps, which ``run`` carries out; none if the run goes on without that host."""
         hosts = frozenset(step.host for step in steps)
-        ends = await self.outwait(phase, hosts, run()) if hosts.isdisjoint(self.hosts) else None
-        if not ends or not self._applies(phase):
-            return ends or ()
+        if not hosts.isdisjoint(self.hosts):
+            return ()
+        if not self._applies(phase) or not all(map(can_wait, steps)):
+            return await run()
+        ends = await self.outwait(phase, hosts, run())
+        if not ends:
+            return ()
         if ends[-1].ok:
             self._up |= {end.step.host for end in ends if end.step.in_turn}
             return ends
@@ -56,7 +60,7 @@ class Late:
         has_failed = ends[-1].act_failed and self._leave(hosts, f"has failed ({ends[-1]})")
         return () if has_failed or await self._leave_silent(hosts) else ends
 
-    async def outwait(self, phase: PhaseName, hosts: Collection[str], work: Coroutine[Any, Any, Done]) -> Done | None:
+    async def outwait(self, phase: Phase, hosts: Collection[str], work: Coroutine[Any, Any, Done]) -> Done | None:
         """The result of work on these hosts. None if the run goes on without one of them: then the work is left."""
         if not self._applies(phase):
             return await work
@@ -69,8 +73,8 @@ class Late:
             task.cancel()
             watch.cancel()
 
-    def _applies(self, phase: PhaseName) -> bool:
-        return phase in STARTING and may_go_on(self.plan, self.plan.masters)
+    def _applies(self, phase: Phase) -> bool:
+        return phase.by_quorum and may_go_on(self.plan, self.plan.masters)
 
     @property
     def _decides(self) -> bool:
@@ -118,7 +122,7 @@ class Late:
         what = f"{listed(sorted(masters))} {why}"
         if self._decides:
             self.hosts |= masters
-            self.reporter.note(f"{what}: the others go on, and `resume` starts it later; {BALANCER}")
+            self.reporter.note(f"{what}: the others go on, and `resume` restores it later")
         elif masters != self._told:
             self._told = masters
             command = resume(self.plan.run, *options_for(masters | self.hosts)).line(self.plan.inventory_path)
@@ -130,12 +134,14 @@ class Late:
     async def record(self) -> None:
         """Write on the other masters whom the run goes on without. Raises HaltedError if one of them cannot."""
         others = [name for name in self.plan.masters if name not in self.hosts]
-        for late in sorted(self.hosts):
+        for late in sorted(self.hosts - self._recorded):
             marked = (self.remotes[name].act(marker_of(late), self.attempt, Command(("true",))) for name in others)
             for name, outcome in zip(others, await asyncio.gather(*marked), strict=True):
                 if outcome.ended is not Ended.DONE:
                     text = f"{name}: cannot record that {late} is late: {outcome.detail}"
                     raise HaltedError(text, resume(self.plan.run))
+            self._recorded |= {late}
+            self.reporter.note(f"{late} is late until `resume` has restored it; {balancer_advice(self.plan.phases)}")
 
     def refuse_end(self) -> None:
         """Raises HaltedError if a master is still to be started: the run is not complete."""

@@ -8,7 +8,8 @@ bench's data. The figures and a picture of the product's median round are writte
     ROUNDS    of each contender (3)
     MASTERS   their number (3)
     SIZE_MB   of the backup (20)
-    AGAINST   some of: by-hand ansible host-by-host frozen. The last is the product with one master frozen for a minute
+    AGAINST   some of: by-hand ansible host-by-host frozen frozen-early. The last two are the product with one master
+              frozen for a minute, from phase start or from phase stop
 """
 
 from __future__ import annotations
@@ -34,7 +35,7 @@ from tests.bench.real_contenders import (
     product,
     product_with_frozen_master,
 )
-from tests.bench.real_page import ANSIBLE, BY_HAND, FROZEN, OURS, PEER, SHORT, Round, ratios, table, write
+from tests.bench.real_page import ANSIBLE, BY_HAND, FROZEN, FROZEN_EARLY, OURS, PEER, SHORT, Round, ratios, table, write
 from tests.bench.turns import play_by_turns
 from tests.lab.commands import LabError, run
 from tests.lab.laptop import Laptop
@@ -52,7 +53,8 @@ CONTENDERS: dict[str, Contender] = {
     BY_HAND: by_hand,
     ANSIBLE: ansible,
     PEER: force_and_one_host_after_the_other,
-    FROZEN: product_with_frozen_master,
+    FROZEN: partial(product_with_frozen_master, " start: "),
+    FROZEN_EARLY: partial(product_with_frozen_master, " stop.pods "),
 }
 LAYOUTS = {"kubeadm": "by-hand ansible host-by-host", "hybrid": "by-hand ansible"}
 """What runs against the product, unless AGAINST says it."""
@@ -131,7 +133,8 @@ def main() -> int:
     except LabError as error:
         print(f"error: {error}\nnext: make real-down, then make bench-real", file=sys.stderr)
         return 1
-    case = f"{real.layout.name}, {len(real.hosts.masters)} masters, {size_mb} MB" + ", one frozen" * (FROZEN in against)
+    case = f"{real.layout.name}, {len(real.hosts.masters)} masters, {size_mb} MB"
+    case += "" if {FROZEN, FROZEN_EARLY}.isdisjoint(against) else ", one frozen"
     write(played, case, real=real, snapshot_bytes=size, load_before=load_before)
     print(f"{table(played)}\n\n{ratios(played)}")
     if not was_up:

@@ -66,15 +66,16 @@ def product(bench: Bench) -> Claimed:
     return Claimed(float(json.loads(ended.out)["outage_s"]), proof_s)
 
 
-def product_with_frozen_master(bench: Bench) -> Claimed:
-    """The same with `late_master: quorum`. The last master freezes when phase start begins, and `resume` starts it."""
+def product_with_frozen_master(words: str, bench: Bench) -> Claimed:
+    """The same with `late_master: quorum`. The last master freezes when the run prints these words, and `resume`
+    restores it."""
     scene, faults = bench.scene, Faults(bench.scene.real)
     inventory = scene.with_policies("late", {"late_master": "quorum"})
     with tempfile.TemporaryDirectory() as home:
         laptop = Laptop(Path(home), None)
         with laptop.start(*scene.restore_by(inventory)) as process:
-            process.until(" start: ")
-            faults.begin(Fault(FREEZE, scene.real.hosts.masters[-1].name, "start", 0, FROZEN_S))
+            process.until(words)
+            faults.begin(Fault(FREEZE, scene.real.hosts.masters[-1].name, words.strip(" :"), 0, FROZEN_S))
             partly = process.end()
         faults.wait()
         resumed = laptop.run("resume", "-i", inventory)

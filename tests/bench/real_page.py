@@ -19,8 +19,8 @@ OURS, BY_HAND, ANSIBLE, PEER = (
     "Ansible, the same order",
     "host by host, by force",
 )
-FROZEN = "orchestrator, one master frozen"
-SHORT = {"by-hand": BY_HAND, "ansible": ANSIBLE, "host-by-host": PEER, "frozen": FROZEN}
+FROZEN, FROZEN_EARLY = "orchestrator, one frozen in start", "orchestrator, one frozen in stop"
+SHORT = {"by-hand": BY_HAND, "ansible": ANSIBLE, "host-by-host": PEER, "frozen": FROZEN, "frozen-early": FROZEN_EARLY}
 STOP_WITHIN_S = 6.0
 GOALS = {"by-hand": 1.05, "ansible": 1.0, "host-by-host": 1.0}
 
@@ -62,13 +62,14 @@ it who needs no time to read or type. It claims nothing, keeps no snapshot of th
 nothing down, proves nothing and cannot be resumed. *Ansible* runs the same scripts, one task per
 step: `tests/bench/real.yml`.
 
-*One master frozen* has `late_master: quorum`. The last master stands still for 60 s from the
-beginning of phase start; then `resume` starts it. Its ratio compares the other API servers.
+*One frozen* has `late_master: quorum`. The last master stands still for 60 s from the beginning of
+phase start, or of the outage; then `resume` restores it. Its ratio compares the other API servers.
 
 *Host by host, by force* is the order of Oracle MAA's `maak8-etcd-restore.sh` (`oracle-samples/maa`,
 commit 2935c69e): it kills the control plane by SIGKILL, then takes each host in turn: fetches the
 old data, restores on the laptop, sends the data, starts the kubelet.
-`tests/bench/real_contenders.py` lists what it leaves out. Nothing waits for the other hosts.
+`tests/bench/real_contenders.py` lists what it leaves out. Nothing waits for the other hosts. The
+peers' own scripts are not in this repository, and have no row.
 """
 
 
@@ -111,8 +112,8 @@ def ratios(played: Sequence[Round]) -> str:
 
     there = {one.contender for one in played}
     found = [(f"vs-{it}", back(OURS) / back(SHORT[it]), goal) for it, goal in GOALS.items() if SHORT[it] in there]
-    if FROZEN in there:
-        found.append(("frozen-vs-undisturbed", quorum(FROZEN) / quorum(OURS), 1.2))
+    frozen = [it for it in ("frozen", "frozen-early") if SHORT[it] in there]
+    found += [(f"{it}-vs-undisturbed", quorum(SHORT[it]) / quorum(OURS), 1.2) for it in frozen]
     found.append(("stop-vs-6s", _median(played, OURS, lambda one: one.stopped_s) / STOP_WITHIN_S, 1.0))
     proof_s = _median(played, OURS, lambda one: one.proof_s or 0.0)
     found.append(("proof-vs-1.5-outages-and-5s", proof_s / (1.5 * back(OURS) + 5), 1.0))

@@ -18,6 +18,7 @@ from tests.unit import builders
 
 CALLS = 170
 """A little more than the calls of a restore of three masters without faults."""
+OUTAGE_CALLS = (40, 110)
 MASTERS = (3, 3, 3, 3, 5, 7)
 LOST = 0.3
 """Share of the manual restores in which some masters are lost for good; one of these may start on its old disk."""
@@ -113,7 +114,10 @@ def scene(seed: int) -> Scene:
         wait_s=chance.choice(WAIT_S),
     )
     if seed % 6 == 0:  # half of the manual ones
-        told = replace(told, inventory=with_late_master(told.inventory))
+        first, *rest = told.faults
+        told = replace(
+            told, inventory=with_late_master(told.inventory), faults=({**_late(chance, masters), **first}, *rest)
+        )
     if chance.random() < HOOKED:
         told = replace(told, inventory=_with_hook(told.inventory, chance))
     if wants is None and chance.random() < LYING:
@@ -143,6 +147,12 @@ def _liar(scene: Scene, chance: Random) -> Liar:
 def _with_hook(inventory: Inventory, chance: Random) -> Inventory:
     policy = POLICIES[chance.choice(tuple(HookPlace))].model_copy(update={"rerunnable": chance.random() < 0.2})
     return inventory.model_copy(update={"policies": inventory.policies.model_copy(update={"volumes": policy})})
+
+
+def _late(chance: Random, masters: int) -> dict[int, Fault]:
+    """A master vanishes in the outage, or about then."""
+    number = chance.randrange(*(calls * masters // 3 for calls in OUTAGE_CALLS))
+    return {number: Fault(Fate.VANISHES, after_s=chance.choice(AFTER_S[:4]), for_s=chance.choice(FOR_S))}
 
 
 def _faults(chance: Random, masters: int) -> Faults:

@@ -9,6 +9,7 @@ from functools import cache
 from orchestrator.core.checks.bump import AUTO_REVISIONS
 from orchestrator.core.hosts.etcd_tools import Tool, ToolPlace
 from orchestrator.core.hosts.view import MasterView
+from orchestrator.core.inventory.declared import LateMaster
 from orchestrator.core.inventory.inventory import Host, Inventory
 from orchestrator.core.model.plan import Estimate, Plan, StrategyName
 from orchestrator.core.plans.manual import token_of
@@ -22,7 +23,7 @@ from orchestrator.etcd.details import Bump
 from orchestrator.etcd.snapshot import SnapshotFacts
 from tests.sim.history import OLD, History, to_file
 from tests.sim.host import DB, WAL, SimHost, Vendor
-from tests.sim.invariants import Witness
+from tests.sim.invariants import SHARING, Witness
 from tests.sim.world import World
 from tests.unit import builders
 
@@ -39,7 +40,8 @@ MOST_MASTERS = 7
 
 def make_world(vendor: Vendor | None = None, inventory: Inventory = INVENTORY) -> World:
     """Create a cluster of workers and healthy masters with writes that are newer than the snapshot."""
-    witness = Witness(SNAPSHOT, SNAPSHOT_FILE, LIVE)
+    witness = Witness(SNAPSHOT, SNAPSHOT_FILE, LIVE, len(inventory.masters))
+    witness.allows_late = inventory.policies.late_master is LateMaster.QUORUM
     witness.hooks.policy = inventory.policies.volumes
     hosts = [
         SimHost(host.name, is_master=host in inventory.masters, vendor=vendor or Vendor(), witness=witness)
@@ -82,12 +84,14 @@ def make_plan(inventory: Inventory, run: str, laptop: str = LAPTOP, *, manual: b
     members = len(inventory.masters) + len(inventory.left_out)
     quorum = 2 * len(inventory.masters) > members
     resolved = {f"etcd{index}.kublr.local": f"10.20.0.{11 + index}" for index in range(members)}  # by the pod itself
+    servers = tuple(f"https://{name}:2379" for name in (resolved if members == SHARING else ("127.0.0.1",)))
     views = {
         name: builders.altered(
             view,
             config=replace(builders.etcd_of(view), aliases=resolved, checks_peers=members > 3),
             tools=(Tool(ToolPlace.HOST, "/usr/local/bin/etcdutl", "3.5.21"),),
             owner="0:0 700 ?",
+            etcd_servers=servers,
         )
         for name, view in builders.masters(members, resolving=False, quorum=quorum).items()
         if name in {host.name for host in inventory.masters}

@@ -30,6 +30,8 @@ class _OnDisk:
 
 
 TAKES_BACK = ("abort", "rollback")
+SHARING = 5
+"""In a cluster of so many masters, each API server uses all members. In others it uses its own."""
 
 
 @dataclass(slots=True)
@@ -42,9 +44,11 @@ class Undo:
 
 
 class Witness:
-    """Observe all masters and record each violation once."""
+    """Observe all masters and record each violation once. ``allows_late``: the operator lets a quorum go on."""
 
-    def __init__(self, snapshot: History, snapshot_file: bytes, live: History) -> None:
+    def __init__(self, snapshot: History, snapshot_file: bytes, live: History, size: int) -> None:
+        self.allows_late = False
+        self._size = size
         self._snapshot = snapshot
         self._snapshot_file = snapshot_file
         self._live = live
@@ -150,7 +154,14 @@ class Witness:
             self.accuse(f"{host.name}: the old data comes up again after it was kept")
 
     def _all_are_committed(self) -> bool:
-        return all(self.is_committed(master) for master in self._masters)
+        return all(self.is_committed(master) for master in self._on_time())
+
+    def _on_time(self) -> tuple[SimHost, ...]:
+        """Return the masters without those that may be late: a minority that is held and not committed."""
+        if not self.allows_late:
+            return self._masters
+        late = [it for it in self._masters if self._on_disk(it).is_held and not self.is_committed(it)]
+        return tuple(it for it in self._masters if it not in late or 2 * len(late) >= self._size)
 
     def _all_are_back(self) -> bool:
         """Return True if a run was taken back and every master can start only from its old data."""
@@ -177,11 +188,12 @@ class Witness:
         if seen == self._seen:
             return
         self._seen = seen
-        logs = {host.etcd.log for host in self._masters if host.etcd}
+        logs = {host.etcd.log for host in self._on_time() if host.etcd}
         if len(logs) > 1:
             self.accuse(f"members of different histories serve at once: {' and '.join(sorted(logs))}")
         for host in self._masters:
-            if host.api and host.etcd and host.api.cached_log != host.etcd.log:
+            uses = self._masters if self._size == SHARING else (host,)
+            if host.api and any(it.etcd and it.etcd.log != host.api.cached_log for it in uses):
                 self.accuse(f"{host.name}: an API server from before serves its old cache on other data")
             if host.works_on_data and host.etcd:
                 self.accuse(f"{host.name}: {host.works_on_data} is at work on the data of a running etcd")

@@ -112,6 +112,7 @@ class _Laptop:
     async def carry_out(self, plan: Plan, attempt: int) -> Result:
         """Run one attempt, as ``app.running.run_plan`` does."""
         self.line.may_run(plan)
+        self.world.witness.allows_late |= bool(self.world.late)
         name = f"{attempt}-{self.world.laptops:06x}"
         coordinator = Coordinator(
             plan=plan,

@@ -23,6 +23,7 @@ from orchestrator.core.plans import manual as plans_manual
 from orchestrator.core.proof.judges import judge, read_shown
 from orchestrator.core.runs.progress import Before, judge_past
 from orchestrator.engine import coordinator, steps
+from orchestrator.engine import late as engine_late
 from orchestrator.engine import looks as engine_looks
 from orchestrator.engine.coordinator import Coordinator
 from orchestrator.engine.hooks import Hooks
@@ -36,6 +37,7 @@ from tests.sim.cluster import CLUSTER_ID, make_plan
 from tests.sim.faults import Fate, Fault
 from tests.sim.hooks import POLICIES
 from tests.sim.host import ARMED, STATE, SimHost, Vendor
+from tests.sim.invariants import SHARING
 from tests.sim.liars import Lie, beats_for_ever, by, tells_another_plan
 from tests.sim.rivals import race, sleep_through
 from tests.sim.story import Story, tell
@@ -437,17 +439,25 @@ def lied_to(name: str, lie: Lie) -> Stories:
 
 
 def go_on_without_a_master_in_any_phase(patch: Patch) -> None:
-    """Leave a silent master behind before it is known to have the restored data."""
+    """Leave a silent master behind, although its old API server may live and uses all members."""
     patch.setattr(Late, "_applies", lambda late, phase: True)
+
+
+def go_on_without_a_master_that_is_not_held(patch: Patch) -> None:
+    patch.setattr(engine_late, "can_wait", lambda step: True)
+
+
+def start_a_late_master_without_the_phases_that_it_has_missed(patch: Patch) -> None:
+    patch.setattr(coordinator, "missed_phases", lambda plan, records: ())
 
 
 def call_a_run_complete_without_its_late_master(patch: Patch) -> None:
     patch.setattr(Late, "refuse_end", lambda late: None)
 
 
-def late_at(what: str) -> Stories:
+def late_at(what: str, masters: int = 3) -> Stories:
     """Return the story of a manual restore in which the first master vanishes at that step."""
-    inventory = with_late_master(builders.inventory(3, 1))
+    inventory = with_late_master(builders.inventory(masters, 1))
 
     def stories() -> Iterator[Story]:
         calls = tell(vendor=Vendor(idle=True), inventory=inventory).calls
@@ -466,7 +476,13 @@ UNKNOWN = "and nobody knows what it has done"
 NOT_ALL = "is free to start, not every master being committed"
 
 MISTAKES = {
-    "a master is late in any phase": Mistake(go_on_without_a_master_in_any_phase, late_at("keep.aside"), NOT_ALL),
+    "a master is late in any phase": Mistake(
+        go_on_without_a_master_in_any_phase, late_at(STOP, SHARING), "serves its old cache"
+    ),
+    "a late master is not held": Mistake(go_on_without_a_master_that_is_not_held, late_at("stop.hold"), NOT_ALL),
+    "a late master skips what it has missed": Mistake(
+        start_a_late_master_without_the_phases_that_it_has_missed, late_at(STOP), "it never ends"
+    ),
     "a late master is forgotten": Mistake(
         call_a_run_complete_without_its_late_master, late_at("start.lift"), "is left behind"
     ),

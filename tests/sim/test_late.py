@@ -1,4 +1,4 @@
-"""A master that does not answer while all are started: the others serve without it, and a later attempt starts it."""
+"""A master that does not keep up: the others serve without it, and a later attempt restores it."""
 
 from __future__ import annotations
 
@@ -14,10 +14,12 @@ from tests.sim.chance import with_late_master
 from tests.sim.cluster import INVENTORY
 from tests.sim.faults import Fate, Fault, Faults
 from tests.sim.host import STATE, Vendor
+from tests.sim.invariants import SHARING
 from tests.sim.programs import now_s
 from tests.sim.story import Story, tell
 from tests.sim.undoing import tell_undo
 from tests.sim.world import World
+from tests.unit import builders
 
 MANUAL, POLICY = Vendor(idle=True), with_late_master(INVENTORY)
 GONE = Fault(Fate.VANISHES, for_s=600.0)
@@ -104,7 +106,7 @@ def test_only_the_silent_master_is_offered_to_be_left_out() -> None:
 
 
 def test_a_run_that_halts_says_how_the_others_can_serve() -> None:
-    story, _ = serving_after({calls_at("start.services")[0]: Fault(Fate.FULL)}, INVENTORY)
+    story, _ = serving_after({first_call("start.services", INVENTORY): Fault(Fate.FULL)}, INVENTORY)
     assert "resume --late master-1" in str(story.endings[0].error)
 
 
@@ -114,27 +116,74 @@ def test_the_operator_goes_on_without_a_late_master() -> None:
     def choose(world: World) -> None:
         world.late = frozenset(("master-1",)) - world.late
 
-    story = tell(first_to_start(), vendor=MANUAL, between=choose, wait_s=400.0)
+    story = tell({first_call("start.services", INVENTORY): GONE}, vendor=MANUAL, between=choose, wait_s=400.0)
     assert (story.violations, story.left) == ([], undisturbed().left)
     first, second = (str(ending.error) for ending in story.endings[:2])
     assert "does not answer" in first and "master-1 is not started yet" in second
 
 
-def test_no_master_is_late_before_the_start() -> None:
+BEFORE_THE_START = ("stop.unit.kublr", "stop.processes", "down.last", "down.unit.docker", "keep.aside", "commit.place")
+
+
+@pytest.mark.parametrize("fault", GOES.values(), ids=GOES)
+@pytest.mark.parametrize("step", BEFORE_THE_START)
+def test_a_quorum_serves_without_a_master_that_is_late_before_the_start(step: str, fault: Fault) -> None:
+    number = calls_at(step)[0]
+    story, serving = serving_after({number: fault})
+    assert serving == {"master-1", "master-2", "master-3"} - {undisturbed().calls[number].host}
+    assert story.left == undisturbed().left
+
+
+@pytest.mark.parametrize("fault", [GONE, Fault(Fate.DIED, at=2)], ids=["gone", "died"])
+@pytest.mark.parametrize("step", BEFORE_THE_START)
+def test_a_master_that_is_late_before_the_start_is_rolled_back(step: str, fault: Fault) -> None:
+    """An act that dies ends its laptop too: the next one, with --late, goes on without that master."""
+    number = calls_at(step)[0]
+    late = frozenset((undisturbed().calls[number].host,))
+    story = tell_undo("rollback", {number: fault}, vendor=MANUAL, inventory=POLICY, wait_s=700.0, late=late)
+    assert (story.did, story.violations) == ("rollback", [])
+
+
+def test_a_run_with_a_late_master_can_be_aborted_before_the_start() -> None:
+    faults = {calls_at("stop.unit.kublr")[0]: GONE}
+    calls = tell(faults, vendor=MANUAL, inventory=POLICY).calls
+    placed = next(number for number, call in enumerate(calls) if call.what == "commit.place")
+    story = tell_undo("abort", faults | {placed: Fault(Fate.DONE)}, vendor=MANUAL, inventory=POLICY, wait_s=700.0)
+    assert (story.did, story.violations) == ("abort", [])
+
+
+def test_the_laptop_dies_anywhere_while_a_master_is_late_or_catches_up() -> None:
+    first = calls_at("stop.unit.kublr")[0]
+    gone = {first: GOES["frozen for a while"]}
+    going_on, catching_up = (ending.line.calls for ending in tell(gone, vendor=MANUAL, inventory=POLICY).endings)
+    dies = Fault(Fate.DONE)
+    stories = [(gone | {number: dies},) for number in range(first + 1, len(going_on), 3)]
+    for faults in (*stories, *((gone, {number: dies}) for number in range(0, len(catching_up), 3))):
+        story = tell(*faults, vendor=MANUAL, inventory=POLICY)
+        assert (story.violations, story.left) == ([], undisturbed().left), faults
+
+
+@pytest.mark.parametrize(("masters", "step"), [(3, "stop.hold"), (SHARING, "commit.place")])
+def test_the_operator_cannot_go_on_too_early(masters: int, step: str) -> None:
     def insist(world: World) -> None:
         world.late = frozenset(("master-1",))
 
-    died = {calls_at("commit.place")[0]: Fault(Fate.DONE)}
-    story = tell(died, vendor=MANUAL, between=insist, most_laptops=2)
+    inventory = builders.inventory(masters, 1)
+    died = {first_call(step, inventory): Fault(Fate.DONE)}
+    story = tell(died, vendor=MANUAL, inventory=inventory, between=insist, most_laptops=2)
     assert story.errors == ["", "RefusedError"]
 
 
-def test_before_the_start_all_wait_for_a_silent_master() -> None:
-    """Its old API server may still be alive."""
-    for number in calls_at("stop.processes", "keep.aside", "commit.place"):
-        story = tell({number: GONE}, vendor=MANUAL, inventory=POLICY)
-        assert story.violations == []
-        assert "is not started yet" not in str(story.endings[0].error)
+@pytest.mark.parametrize("step", ["stop.processes", "keep.aside", "commit.place"])
+def test_all_wait_before_the_start_if_an_api_server_uses_other_members(step: str) -> None:
+    inventory = with_late_master(builders.inventory(SHARING, 1))
+    story = tell({first_call(step, inventory): GONE}, vendor=MANUAL, inventory=inventory)
+    assert story.violations == []
+    assert "is not started yet" not in str(story.endings[0].error)
+
+
+def first_call(what: str, inventory: Inventory) -> int:
+    return [call.what for call in tell(vendor=MANUAL, inventory=inventory).calls].index(what)
 
 
 def first_to_start() -> Faults:

@@ -71,9 +71,11 @@ def tell_undo(
     inventory: Inventory = INVENTORY,
     between: Callable[[World], None] | None = None,
     most_laptops: int = MOST_LAPTOPS,
+    late: frozenset[str] = frozenset(),
 ) -> Story:
     """Run a story: the first laptop restores with the first faults, the others undo it with the other faults.
-    ``between`` is called between the first laptop and the second."""
+    ``between`` is called between the first laptop and the second. Before the undo, a laptop goes on without the
+    masters in ``late``."""
 
     async def told() -> Story:
         world = make_world(vendor, inventory)
@@ -84,6 +86,11 @@ def tell_undo(
         )
         if between:
             between(world)
+        if late:
+            await asyncio.sleep(wait_s)
+            world.late = late
+            await resume(world, RUN)
+            world.late = frozenset()
         for number in range(most_laptops):
             await asyncio.sleep(wait_s)
             story.endings.append(await operator.goes_on(faults[number] if number < len(faults) else {}))

@@ -208,8 +208,8 @@ class Policies(_Model):
     workers: WorkerPolicy = Field(default_factory=WorkerPolicy, description="How to restart the workers.")
     late_master: LateMaster = Field(
         LateMaster.WAIT,
-        description="What a manual restore does if a master does not answer while all are started: wait for it, or let "
-        "the others serve if they are a quorum. `resume` starts it later.",
+        description="What a manual restore does if a master does not answer during the outage: wait for it, or let "
+        "the others serve if they are a quorum. `resume` restores it later.",
     )
     notify: Argv | None = Field(
         None,

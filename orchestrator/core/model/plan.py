@@ -134,6 +134,7 @@ class Phase(Frozen):
     """Steps, then a barrier. The barrier opens when every master is seen to be done.
 
     ``requires`` is the result of earlier phases. It is asked before the first step, like a step's own ``requires``.
+    ``by_quorum``: a quorum may go through it without a late master, see `core.plans.late`.
     """
 
     name: PhaseName
@@ -145,6 +146,7 @@ class Phase(Frozen):
     requires: Probe | None = None
     barrier: Probe | None = None
     destructive: bool = False
+    by_quorum: bool = False
     note: str = ""
 
 

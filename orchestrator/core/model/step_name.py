@@ -71,7 +71,6 @@ class StepName(StrEnum):
     START_SERVICES = "start.services"
     START_PROMOTE = "start.promote"  # on another master, which the new member copies
     START_ANSWERS = "start.answers"
-    START_LATE = "start.late"  # not in a plan: the others' marker of a late master, whose name is the part
     START_DISARM = "start.disarm"
     API_LIFT = "api.lift"
     API_ADMIT = "api.admit"

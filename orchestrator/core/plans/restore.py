@@ -15,6 +15,7 @@ from orchestrator.core.model.call import Exec, Script
 from orchestrator.core.model.plan import Judge, Look, Phase, Probe, Step, StrategyName, ToolFile
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.plans.aided import Aided
+from orchestrator.core.plans.late import by_quorum
 from orchestrator.core.plans.manual import Manual
 from orchestrator.core.plans.master import ApiHost, Master, api_hosts_of, masters_of
 from orchestrator.core.plans.resolve import resolve_phase
@@ -32,7 +33,7 @@ from orchestrator.core.plans.steps import (
     release_step,
     script_step,
 )
-from orchestrator.core.plans.strategy import Strategy, late_note
+from orchestrator.core.plans.strategy import Strategy
 from orchestrator.core.plans.volumes import Occasion, volumes_phase
 from orchestrator.core.plans.workers import workers_phase
 from orchestrator.core.snapshots.locations import OnHost
@@ -79,12 +80,13 @@ class Restore:
         """All phases, in the order of ``core.runs.phases``. If staging needs the peers' names, resolve precedes it."""
         resolve = resolve_phase(self.masters, self.views)
         ready = (resolve, self._stage()) if self.strategy.resolves_first else (self._stage(), resolve)
-        return (
+        phases = (
             claim_phase(self.masters, self.laptop),
             safeguard_phase(self.masters, self.distro),
             *ready,
             *self.from_stop(),
         )
+        return by_quorum(phases, self.inventory, self.masters) if self.strategy.expected.cluster_id else phases
 
     def from_stop(self) -> tuple[Phase, ...]:
         """The phases from stop on, which an undo has, too."""
@@ -180,10 +182,7 @@ class Restore:
             wait_s=timeouts.PROVEN_WAIT_S,
             expect=self._expect,
         )
-        order = start_order(self.masters)
-        return make_phase(
-            PhaseName.START, tuple(steps), order=order, barrier=barrier, note=late_note(self.inventory, self.strategy)
-        )
+        return make_phase(PhaseName.START, tuple(steps), order=start_order(self.masters), barrier=barrier)
 
     def _start_steps(self, master: Master) -> Iterable[Step]:
         yield script_step(

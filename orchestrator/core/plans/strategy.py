@@ -5,14 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Protocol
 
-from orchestrator.core.inventory.declared import LateMaster
-from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.plan import Step
 from orchestrator.core.model.restored import Restored
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.plans.master import Master
-from orchestrator.core.runs.late import BALANCER
 from orchestrator.core.snapshots.locations import OnHost
 from orchestrator.etcd.snapshot import SnapshotFacts
 
@@ -72,10 +69,3 @@ class Strategy(Protocol):
     def proven(self, master: Master) -> Iterable[Step]:
         """The steps after the member is proven restored."""
         ...
-
-
-def late_note(inventory: Inventory, strategy: Strategy) -> str:
-    """What the policy for late masters means, if it applies: only a new cluster id keeps an old member out."""
-    if inventory.policies.late_master is LateMaster.WAIT or not strategy.expected.cluster_id:
-        return ""
-    return f"if a master does not come up, the others go on without it, and `resume` starts it later; {BALANCER}"

@@ -9,12 +9,12 @@ from orchestrator.core.hosts.view import Claim
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.model.step_name import PhaseName, phase_of, step_name
 from orchestrator.core.report.plan import heading
-from orchestrator.core.runs.late import next_phase
+from orchestrator.core.runs.late import late_masters, next_phase
 from orchestrator.core.runs.markers import Records
 from orchestrator.core.runs.phases import point_of_no_return
 from orchestrator.core.runs.status import State, is_released, phase_states
 from orchestrator.core.runs.timeline import Outage
-from orchestrator.core.text import count, duration
+from orchestrator.core.text import count, duration, listed
 from orchestrator.errors import NextStep, ours
 
 
@@ -83,7 +83,8 @@ def _services(plan: Plan, records: Records, name: PhaseName, outage: Outage | No
     names = [phase.name for phase in plan.phases]
     is_up = outage is not None and outage.ended_s is not None
     if is_up or (PhaseName.START in names and names.index(name) > names.index(PhaseName.START)):
-        return "etcd runs again on every master"
+        late = listed(sorted(late_masters(plan, records)))
+        return f"etcd runs again on every master{f' but {late}' if late else ''}"
     lasts = f" for {duration(outage.seconds(now_s))}" if outage else ""
     masters = count(len(down), "master")
     match name:

@@ -1,18 +1,17 @@
-"""Masters that a run goes on without for now, because they are silent, fail or take long while all are started. Pure.
+"""Masters that a run goes on without for now, because they are silent, fail or take long. Pure.
 
-Phase start begins only when every master has the restored data and nothing of its old control plane is alive: the
-barriers before it have shown that. From then on a master can only stay down or join the others, whatever happens to it.
-So the others may serve without it if they are a quorum, and a later attempt starts it. Before that phase it may still
-have an old API server, which would come back and serve its old cache on the restored data: then all wait for it.
+`core.plans.late` says in which phases that is safe. A late master is held, so that a reboot starts nothing there. The
+others get a marker with its name, and keep their claims. A later attempt first takes it through the phases that it has
+missed, and then starts it.
 """
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Collection
+from collections.abc import Collection, Iterator, Sequence
 
-from orchestrator.core.model.plan import Phase, Plan, Probe
-from orchestrator.core.model.step_name import PhaseName, StepName, part_of
+from orchestrator.core.model.plan import Phase, Plan, Probe, Step
+from orchestrator.core.model.step_name import PhaseName, StepName, step_name
 from orchestrator.core.runs.markers import Records
 from orchestrator.core.runs.phases import open_phase
 from orchestrator.core.runs.progress import Before, judge_past
@@ -22,15 +21,17 @@ from orchestrator.errors import HaltedError, OrchestratorError, UnreachableError
 FREEING = (StepName.RELEASE_CLAIM, StepName.RELEASE_HOST)
 """The last step on a master, of a run and of an undo."""
 
-STARTING = (PhaseName.START, PhaseName.API)
-"""The phases in which a master can become late."""
 
-BALANCER = "until then, take it out of any load balancer that does not ask /readyz"
+def balancer_advice(phases: Sequence[Phase]) -> str:
+    """What clients may get from a late master, and what the operator does about it."""
+    if any(phase.by_quorum and phase.name is PhaseName.STOP for phase in phases):
+        return "until then, take it out of your load balancer: an old API server there may still show the old data"
+    return "until then, take it out of any load balancer that does not ask /readyz"
 
 
 def marker_of(host: str) -> str:
     """The marker that the other masters get if the run goes on without this one."""
-    return part_of(StepName.START_LATE, host)
+    return f"attempt.late.{host}"
 
 
 def late_masters(plan: Plan, records: Records) -> frozenset[str]:
@@ -51,7 +52,7 @@ def _is_started(plan: Plan, host: str, records: Records) -> bool:
 
 
 def next_phase(plan: Plan, records: Records) -> int:
-    """The index of the phase at which a run continues. With a late master, it is start.
+    """The index of the phase at which a run continues. With a late master, it is start at the latest.
 
     What masters say of a later phase, their markers of earlier ones confirm. Workers are not asked at that point: if
     one master alone says that their phase is over, they are looked at again, and a worker that is done stays as it is.
@@ -65,9 +66,33 @@ def next_phase(plan: Plan, records: Records) -> int:
     return min(index, _start_of(plan)) if late_masters(plan, records) else index
 
 
-def has_begun_to_start(plan: Plan, records: Records) -> bool:
-    """Whether phase start has begun on any master."""
-    return open_phase(plan, [record for its in records.values() for record in its]) >= _start_of(plan)
+def missed_phases(plan: Plan, records: Records) -> Iterator[Phase]:
+    """The phases before the next one that late masters have not finished, with their steps and looks alone.
+
+    A late master's own markers say how far it has come: they decide nothing about another host.
+    """
+    reached = {host: open_phase(plan, records[host]) for host in late_masters(plan, records) if host in records}
+    for index, phase in enumerate(plan.phases[: next_phase(plan, records)]):
+        behind = {host for host, last in reached.items() if last <= index}
+        if behind and phase.by_quorum:
+            yield without_late(phase, set(plan.masters) - behind)
+
+
+def first_by_quorum(plan: Plan) -> int:
+    """The index of the first phase in which a master can be late; behind the last one if there is none."""
+    return next((index for index, phase in enumerate(plan.phases) if phase.by_quorum), len(plan.phases))
+
+
+def can_wait(step: Step) -> bool:
+    """Whether a late master can do this step later. Its hold cannot wait, and costs no outage."""
+    return step.name != StepName.STOP_HOLD
+
+
+def is_far_enough(plan: Plan, records: Records) -> bool:
+    """Whether the run has come so far that a master can be late. Nothing is stopped before all masters are held."""
+    everyone = [record for its in records.values() for record in its]
+    names = filter(None, (step_name(record.step) for record in everyone))
+    return open_phase(plan, everyone) >= first_by_quorum(plan) and any(name.starts_outage for name in names)
 
 
 def _start_of(plan: Plan) -> int:
@@ -75,9 +100,9 @@ def _start_of(plan: Plan) -> int:
 
 
 def may_go_on(plan: Plan, masters: Collection[str]) -> bool:
-    """Whether these masters may serve without the others: the manual strategy has restored them all as members of one
-    new cluster, and they are a quorum of it."""
-    return plan.kind == "restore" and plan.strategy == "manual" and 2 * len(masters) > len(plan.members)
+    """Whether these masters may serve without the others: the plan allows late masters, and these are a quorum of the
+    restored cluster."""
+    return any(phase.by_quorum for phase in plan.phases) and 2 * len(masters) > len(plan.members)
 
 
 def may_go_on_without(plan: Plan, late: Collection[str]) -> bool:

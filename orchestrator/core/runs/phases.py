@@ -11,7 +11,7 @@ Theory of operation
 4. Settle, then fence. Every attempt first takes each host's lock, so that older acts have ended, and writes a higher
    attempt number there. Every act compares its own number under the lock before it changes anything.
 5. A phase ends with a barrier. It opens when a look shows that every master is done; one failed master keeps it shut.
-   Only the phases start and api can go on without a master: `core.runs.late` says why, and when.
+   A quorum can go through some phases without a late master: `core.plans.late` says which, and why.
    All masters are seen within five seconds: one that ended earlier is asked again.
 6. Hold what is stopped. From stop to start a drop-in and a hold file keep every stopped unit down, through reboots.
    What is stopped has ended only if no process of it is alive. Clients of etcd end before etcd, on all masters: an API
@@ -19,7 +19,7 @@ Theory of operation
    Something may still come up after that. The data is moved meanwhile, because moving it can be undone: the barrier of
    commit opens only if nothing has come up for two seconds. An act that moves data holds the lock of etcd's database.
 7. Never delete what this run did not make: rename it with the run's id.
-8. No start anywhere until every master is proven to be in the same state.
+8. No start anywhere until every master is proven to be in the same state, or is late and held.
 9. A host's failure is a value; only the program's failure is an exception.
 
 A resumed run continues at the last phase in which any step has begun, according to the markers on the hosts. It looks

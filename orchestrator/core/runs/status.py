@@ -10,7 +10,7 @@ from orchestrator.core.model.hooks import LocalHook
 from orchestrator.core.model.outcome import ActState
 from orchestrator.core.model.plan import Phase, Plan, Push, Step
 from orchestrator.core.model.step_name import PhaseName
-from orchestrator.core.runs.late import FREEING, late_masters, next_phase
+from orchestrator.core.runs.late import FREEING, can_wait, first_by_quorum, late_masters, missed_phases, next_phase
 from orchestrator.core.runs.markers import Records
 from orchestrator.core.runs.phases import open_phase
 from orchestrator.core.runs.progress import Before, by_host, judge_past, records_of
@@ -52,19 +52,22 @@ def is_released(plan: Plan, records: Records) -> bool:
 def phase_states(plan: Plan, records: Records) -> tuple[PhaseState, ...]:
     """The state of every phase of the plan.
 
-    A phase begins only after the barrier of the previous phase, so all phases before the open one are done. A phase
-    without steps counts as left until a later one has begun.
+    A phase begins only after the barrier of the previous phase, so all phases before the open one are done, except
+    on late masters. A phase without steps counts as left until a later one has begun.
     """
     now = next_phase(plan, records)
+    missed = {phase.name: _present(phase, records) for phase in missed_phases(plan, records)}
     return tuple(
-        _past(phase) if index < now else _present(phase, records if index == now else {})
+        _past(phase, missed.get(phase.name)) if index < now else _present(phase, records if index == now else {})
         for index, phase in enumerate(plan.phases)
     )
 
 
-def _past(phase: Phase) -> PhaseState:
-    hosts = tuple(dict.fromkeys(step.host for step in phase.steps))
-    return PhaseState(phase, {**dict.fromkeys(State, ()), State.DONE: hosts}, {})
+def _past(phase: Phase, late: PhaseState | None) -> PhaseState:
+    states = late.hosts if late else dict.fromkeys(State, ())
+    behind = {host for state, hosts in states.items() if state is not State.DONE for host in hosts}
+    done = tuple(dict.fromkeys(step.host for step in phase.steps if step.host not in behind))
+    return PhaseState(phase, {**states, State.DONE: done}, late.reasons if late else {})
 
 
 def _present(phase: Phase, records: Records) -> PhaseState:
@@ -105,18 +108,18 @@ def forgotten(plan: Plan, records: Records, unasked: Collection[str] = ()) -> di
 
     A phase begins only after the barrier of the previous phase. If a marker of an earlier phase is missing, the host
     was reinstalled or reset to an older state, or its state folder was removed. Or a host has made up the markers of a
-    later phase, so the text names those that have them. A late master has none from phase start on.
+    later phase, so the text names those that have them. A late master has none from its own last phase on.
     """
     asked, late = set(plan.masters) - set(unasked), late_masters(plan, records)
     reached = {host: open_phase(plan, its) for host, its in records.items()}
-    last = max(reached.values(), default=0)
+    first, last = first_by_quorum(plan), max(reached.values(), default=0)
     furthest = listed([host for host, index in reached.items() if index == last])
     found: dict[str, str] = {}
-    for phase in plan.phases[:last]:
+    for index, phase in enumerate(plan.phases[:last]):
         for step in phase.steps:
             # A push leaves no marker. Nor does a step that a look found done already. A hook on a laptop has many.
             leaves_none = isinstance(step.act, Push | LocalHook) or step.done_if
-            is_late = phase.destructive and step.host in late
+            is_late = step.host in late and can_wait(step) and index >= max(reached.get(step.host, 0), first)
             if leaves_none or is_late or step.host not in asked or step.host in found:
                 continue
             if judge_past(step, records.get(step.host, ())) is not Before.DONE:

@@ -18,9 +18,9 @@ DISASTER = "disaster"
 _TEXT = """# Disasters
 
 `make test-disasters LAYOUT=… RECORD=1` writes this page. The clusters are real Kubernetes with three
-masters, in Docker. In each case the laptop dies in the middle, and another one that has only the
-inventory resumes. Afterwards `kubectl` and `etcdctl` compare every API server and every member with
-what was there before.
+masters, in Docker. In each case the laptop dies or halts in the middle, and another one that has only
+the inventory goes on. Afterwards `kubectl` and `etcdctl` compare every API server and every member
+with what was there before.
 
 | disaster, and the commands after it | layout | Kubernetes | etcd | end | time | date |
 | --- | --- | --- | --- | --- | --: | --- |

@@ -10,6 +10,7 @@ from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.plans.master import Master
 from orchestrator.core.plans.steps import all_of, folder_of, script_step
 from orchestrator.core.plans.undo.phases import (
+    PUT_BACK,
     api_phase,
     claim_phase,
     refuse_way_back,
@@ -17,6 +18,7 @@ from orchestrator.core.plans.undo.phases import (
     removal_step,
     start_steps,
     undo_phase,
+    unplace_step,
     volumes_phase,
 )
 from orchestrator.core.plans.undo.target import Undone
@@ -51,25 +53,15 @@ def _unschedule(undone: Undone) -> Phase:
 
 
 def _unschedule_steps(undone: Undone, master: Master) -> Iterable[Step]:
-    data, member, run = master.etcd.data, master.etcd.member_path, undone.plan.run
-    before, back = undone.before(master), "put the old data back, if the run has set it aside"
     if undone.plan.strategy == "manual":
-        values = {
-            "member": member,
-            "kept": before.kept,
-            "undone": run,
-            "staged": before.staged,
-            "wal": master.etcd.wal_dir,
-            "kept_wal": before.kept_wal,
-            "staged_wal": before.staged_wal,
-        }
-        yield script_step(StepName.COMMIT_UNPLACE, master, back, values, rerunnable=True)
+        yield unplace_step(undone, master)
         return
+    data, member, run = master.etcd.data, master.etcd.member_path, undone.plan.run
     title = "rename the run's restore.db, if there is one"
     values = {"data": data, "undone": run, "schedules": folder_of(master, run, StepName.COMMIT_SCHEDULE)}
     yield script_step(StepName.COMMIT_UNSCHEDULE, master, title, values, rerunnable=True)
-    values = {"member": member, "kept": before.kept, "undone": run}
-    yield script_step(StepName.COMMIT_PUTBACK, master, back, values, rerunnable=True)
+    values = {"member": member, "kept": undone.before(master).kept, "undone": run}
+    yield script_step(StepName.COMMIT_PUTBACK, master, PUT_BACK, values, rerunnable=True)
 
 
 def _start_again(undone: Undone) -> Phase:

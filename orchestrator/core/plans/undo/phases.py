@@ -23,6 +23,8 @@ from orchestrator.core.plans.undo.target import Undone, steps_of
 from orchestrator.core.plans.volumes import Occasion, hook_note, hook_steps, pause_step
 from orchestrator.errors import RefusedError, again
 
+PUT_BACK = "put the old data back, if the run has set it aside"
+
 
 def refuse_way_back(undone: Undone) -> None:
     """Raises RefusedError if a left-out master answers and has data, restored or scheduled to be restored. Together
@@ -164,6 +166,21 @@ def _let_go(undone: Undone, release: Phase, machine: Master | ApiHost) -> Iterab
     if rest := undone.distro.start_controllers(machine.host, machine.view, _withdrawn_by(undone)):
         yield call_step(StepName.RELEASE_START, machine, "start controller-manager and scheduler", rest)
     yield from steps_of(release, StepName.RELEASE_HOLD, machine)
+
+
+def unplace_step(undone: Undone, master: Master) -> Step:
+    """Undoes what a manual restore has renamed on a master that it has never started."""
+    before = undone.before(master)
+    values = {
+        "member": master.etcd.member_path,
+        "kept": before.kept,
+        "undone": undone.plan.run,
+        "staged": before.staged,
+        "wal": master.etcd.wal_dir,
+        "kept_wal": before.kept_wal,
+        "staged_wal": before.staged_wal,
+    }
+    return script_step(StepName.COMMIT_UNPLACE, master, PUT_BACK, values, rerunnable=True)
 
 
 def removal_step(maker: str, master: Master, name: str, title: str, *paths: str) -> Step:

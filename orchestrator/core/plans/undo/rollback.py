@@ -14,6 +14,7 @@ from orchestrator.core.plans.undo.phases import (
     release_phase,
     start_steps,
     undo_phase,
+    unplace_step,
     volumes_phase,
 )
 from orchestrator.core.plans.undo.target import Undone
@@ -47,7 +48,7 @@ def _refuse_lost(undone: Undone) -> None:
     """Raises RefusedError if old data is missing, or if those that had none are missed for a quorum. Lost masters are
     no reason: what is left is as before the run, and free for a new restore."""
     for master in undone.masters:
-        if not undone.left[master.name].kept:
+        if not undone.old_data(master):
             raise RefusedError(
                 f"{master.name}: the old data of run {undone.plan.run} is missing from {undone.before(master).kept}; "
                 "put it back there, or restore a snapshot"
@@ -59,13 +60,13 @@ def _refuse_lost(undone: Undone) -> None:
 
 
 def _check_kept(undone: Undone, *, held: Probe | None) -> Phase:
-    barrier = all_of(undone.with_data, undone.unchanged)
+    barrier = all_of((master for master in undone.with_data if not undone.is_behind(master)), undone.unchanged)
     return undo_phase(PhaseName.KEEP, "prove that the kept old data is unchanged", requires=held, barrier=barrier)
 
 
 def _swap(undone: Undone, *, held: Probe | None) -> Phase:
     barrier = undone.services.still_down(undone.machines, all_of(undone.masters, undone.returned))
-    steps = (_swap_step(undone, master) for master in undone.masters)
+    steps = ((unplace_step if undone.is_behind(master) else _swap_step)(undone, master) for master in undone.masters)
     return undo_phase(PhaseName.COMMIT, "put the old data back", steps, requires=held, barrier=barrier)
 
 

@@ -19,6 +19,7 @@ from orchestrator.core.plans.restore import Restore, strategy_of
 from orchestrator.core.plans.services import Services, start_order, units_of
 from orchestrator.core.plans.steps import equal, folder_of, look
 from orchestrator.core.plans.summary import UPLINK_BYTES_PER_S, estimate, never_start
+from orchestrator.core.runs.late import late_masters
 from orchestrator.core.text import listed
 from orchestrator.core.timeouts import RESTART_S
 from orchestrator.errors import RefusedError, ours
@@ -70,11 +71,24 @@ class Undone:
     @property
     def with_data(self) -> tuple[Master, ...]:
         """The masters that had old data."""
-        return tuple(master for master in self.masters if self.left[master.name].kept == "whole")
+        return tuple(master for master in self.masters if self.old_data(master) == "whole")
 
     @property
     def without_data(self) -> tuple[Master, ...]:
-        return tuple(master for master in self.masters if self.left[master.name].kept == "none")
+        return tuple(master for master in self.masters if self.old_data(master) == "none")
+
+    def old_data(self, master: Master) -> str:
+        """`whole`, `none` if there was none, or empty if it is gone."""
+        left = self.left[master.name]
+        if not self.is_behind(master):
+            return left.kept
+        is_aside = self.before(master).kept in dict(left.paths)  # the step was cut off
+        return "whole" if is_aside or master.etcd.member_path in master.view.volume.members_on_disk else "none"
+
+    def is_behind(self, master: Master) -> bool:
+        """Whether the run went on without this master before its old data was kept."""
+        is_kept = self.left[master.name].kept or self.has_begun(StepName.COMMIT_PLACE, master.name)
+        return not is_kept and master.name in late_masters(self.plan, self.records)
 
     @property
     def had_quorum(self) -> bool:
@@ -152,6 +166,8 @@ class Undone:
         return look("keep/is_unchanged.sh", values, question, timeouts.HASH_S)
 
     def returned(self, master: Master) -> Script:
+        if self.is_behind(master):
+            return self.untouched(master)
         where = {"state": master.state, "run": self.run}
         values = where | {"data": master.etcd.data, "member": master.etcd.member_path}
         return look("commit/is_returned.sh", values, "the old data is back in its place, and nothing is scheduled")

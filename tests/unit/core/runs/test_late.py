@@ -7,8 +7,8 @@ import pytest
 from orchestrator.core.model.outcome import ActRecord, ActState
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.report.outlook import outlook
-from orchestrator.core.runs.late import late_masters, marker_of, may_go_on, next_phase, without_late
-from orchestrator.core.runs.status import forgotten, is_released
+from orchestrator.core.runs.late import late_masters, marker_of, may_go_on, missed_phases, next_phase, without_late
+from orchestrator.core.runs.status import State, forgotten, is_released, phase_states
 from tests.sim.cluster import INVENTORY, RUN, make_plan
 
 PLAN = make_plan(INVENTORY, RUN, manual=True)
@@ -20,14 +20,14 @@ def ended(step: str) -> ActRecord:
     return ActRecord(step, 1, ActState.ENDED, 0)
 
 
-def records(*told: str) -> dict[str, list[ActRecord]]:
-    """Master-3 has done everything before phase start, the others everything. Those in ``told`` name it as late."""
+def records(*told: str, before: int = START) -> dict[str, list[ActRecord]]:
+    """Master-3 has done everything before that phase, the others everything. Those in ``told`` name it as late."""
     found = {
         host: [ended(step.name) for phase in PLAN.phases for step in phase.steps if step.host == host]
         for host in ("master-1", "master-2")
     }
     found["master-3"] = [
-        ended(step.name) for phase in PLAN.phases[:START] for step in phase.steps if step.host == "master-3"
+        ended(step.name) for phase in PLAN.phases[:before] for step in phase.steps if step.host == "master-3"
     ]
     for host in told:
         found[host].append(ended(marker_of("master-3")))
@@ -40,6 +40,22 @@ def test_a_run_continues_at_the_start_for_its_late_master() -> None:
     assert next_phase(PLAN, late) == START
     assert forgotten(PLAN, late) == {}
     assert " start" in outlook(PLAN, late, {}).sentence.split(",")[0]
+
+
+def test_a_late_master_alone_goes_through_the_phases_that_it_has_missed() -> None:
+    late = records("master-1", "master-2", before=NAMES.index(PhaseName.KEEP))
+    missed = list(missed_phases(PLAN, late))
+    assert [phase.name for phase in missed] == ["down", "keep", "commit"]
+    assert {step.host for phase in missed for step in phase.steps} == {"master-3"}
+    assert {look.host for phase in missed if phase.barrier for look in phase.barrier.looks} == {"master-3"}
+    assert forgotten(PLAN, late) == {}
+    keep = phase_states(PLAN, late)[NAMES.index(PhaseName.KEEP)]
+    assert (keep.hosts[State.DONE], keep.hosts[State.LEFT]) == (("master-1", "master-2"), ("master-3",))
+
+
+def test_a_late_master_without_the_marker_of_its_hold_was_reset() -> None:
+    late = records("master-1", "master-2", before=NAMES.index(PhaseName.STOP))
+    assert forgotten(PLAN, late)["master-3"].startswith("stop.hold was done")
 
 
 def test_one_master_alone_does_not_make_another_late() -> None:

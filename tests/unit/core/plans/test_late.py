@@ -1,0 +1,72 @@
+"""From which phase on a quorum may go on without a late master."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import replace
+
+import pytest
+
+from orchestrator.core.hosts.etcd_tools import Tool, ToolPlace
+from orchestrator.core.hosts.view import MasterView
+from orchestrator.core.inventory.declared import Volumes
+from orchestrator.core.inventory.inventory import Inventory
+from orchestrator.core.model.plan import Phase
+from tests.sim.chance import with_late_master
+from tests.unit import builders
+
+OWN = "https://127.0.0.1:2379"
+TOOLS = (Tool(ToolPlace.HOST, "/usr/local/bin/etcdutl", "3.5.21"),)
+
+
+def masters(*first_uses: str, count: int = 3, quorum: bool = True) -> dict[str, MasterView]:
+    """Masters whose API servers use their own members; that of the first one uses these."""
+    return {
+        name: builders.altered(view, etcd_servers=first_uses if name == "master-1" else (OWN,), tools=TOOLS)
+        for name, view in builders.masters(count, quorum=quorum).items()
+    }
+
+
+def first(views: Mapping[str, MasterView], inventory: Inventory | None = None) -> Phase:
+    return next(phase for phase in builders.plan(inventory, views, strategy="manual").phases if phase.by_quorum)
+
+
+@pytest.mark.parametrize(
+    "url", [OWN, "https://localhost:2379", "https://10.20.0.11:2379", "https://etcd0.kublr.local:2379"]
+)
+@pytest.mark.parametrize("quorum", [True, False])
+def test_self_contained_masters_may_be_late_from_the_stop(url: str, quorum: bool) -> None:
+    assert first(masters(url, quorum=quorum)).name == "stop"
+
+
+@pytest.mark.parametrize(
+    "urls",
+    [(OWN, "https://10.20.0.12:2379"), ("https://127.0.0.1:23790",), ("https://unknown.example:2379",), ()],
+    ids=["another member", "a proxy", "a name that does not resolve", "unknown"],
+)
+def test_an_api_server_that_may_reach_other_members_must_end_first(urls: tuple[str, ...]) -> None:
+    assert first(masters(*urls)).name == "start"
+
+
+def test_a_member_that_is_a_quorum_by_itself_must_end_first() -> None:
+    views = masters(OWN)
+    view = views["master-3"]
+    assert view.member.live
+    alone = replace(view.member.live, members={"etcd2": (builders.etcd_of(view).peer_url,)})
+    assert first(views | {"master-3": builders.altered(view, live=alone)}).name == "start"
+
+
+def test_a_late_master_may_be_an_old_quorum_with_those_that_are_left_out() -> None:
+    inventory = builders.inventory(5, 1).leave_out(("master-4", "master-5"))
+    views = {name: view for name, view in masters(OWN, count=5, quorum=False).items() if name < "master-4"}
+    assert first(views, inventory).name == "start"
+
+
+def test_all_are_down_while_volumes_are_put_back() -> None:
+    assert first(masters(OWN), builders.inventory(3, 1, volumes=Volumes.PAUSE)).name == "start"
+
+
+def test_the_plan_says_what_an_old_api_server_may_show() -> None:
+    assert "load balancer" not in first(masters(OWN)).note
+    note = first(masters(OWN), with_late_master(builders.inventory())).note
+    assert "take it out of your load balancer: an old API server there may still show the old data" in note
