@@ -34,6 +34,7 @@ To prove:
   make bench-transfer  one file to every master: ours, scp, Ansible, pyinfra
   make bench-fleet     facts from 200 SSH hosts: ours, Ansible, pyinfra
   make bench-line      what a slow line costs a restore, in round trips
+  make bench-earlier   whether plan or the outage has become slower since COMMIT=…
   make bench-memory    the laptop's memory; bench-snapshot, bench-packed, bench-stop, bench-verify, bench-help, bench-test
 To publish:
   make release         dist/: wheel, source, one file with all packages, manual pages, completions, SHA256SUMS

@@ -2,6 +2,7 @@
 # make bench-transfer  one file brought to every master over three links: ours, scp, Ansible, pyinfra (25 minutes; SIZE)
 # make bench-real      the outage on real Kubernetes: ours, by hand, Ansible, a peer's order (25 minutes; ROUNDS=1: 9)
 # make bench-line      round trips of a restore over a slow line, without Docker (12 minutes; ROUNDS=1: 4)
+# make bench-earlier   `plan` and the outage against an earlier commit: COMMIT=… (6 minutes)
 # make bench-stop      how long real etcd takes to end: the leader last or not, SIGTERM or SIGKILL (4 minutes)
 # make bench-memory    the laptop's memory for snapshots of 20 MB, 400 MB and 4 GB (10 GB of disk for a while)
 # make bench-snapshot  `snapshot inspect`, `verify`, `ls`, `get` against `etcdutl snapshot status` and `sha256sum`: time, memory
@@ -10,11 +11,11 @@
 # make bench-verify    `fleet verify` of 60 small backups, against one after the other (a minute)
 # make bench-help      how long `orchestrator --help` takes
 # make bench-test      the tests among them: the memory for 27 MB and 433 MB; the figures of transfers
-BENCHES := bench-outage bench-real bench-transfer bench-memory bench-snapshot bench-packed bench-fleet bench-help bench-line bench-verify bench-stop
+BENCHES := bench-outage bench-real bench-transfer bench-memory bench-snapshot bench-packed bench-fleet bench-help bench-line bench-verify bench-stop bench-earlier
 
 .PHONY: $(BENCHES) bench-test
-bench-outage bench-transfer: export LAB ?= bench
-bench-outage bench-transfer: export LAB_SUBNET ?= 172.30.80
+bench-outage bench-transfer bench-earlier: export LAB ?= bench
+bench-outage bench-transfer bench-earlier: export LAB_SUBNET ?= 172.30.80
 $(BENCHES): $(VENV_READY)
 	@.venv/bin/python -m tests.bench.$(@:bench-%=%)
 

@@ -75,7 +75,7 @@ def seed_cluster(lab: Lab) -> Cluster:
     inventory = yaml.safe_load(lab.inventory.read_text())
     return Cluster(
         lab=lab,
-        inventory=_masters_only(lab, inventory),
+        inventory=masters_only(lab, inventory),
         logins=_logins(lab, inventory["masters"]["hosts"]),
         snapshot=snapshot,
         sha256=sha256,
@@ -85,7 +85,7 @@ def seed_cluster(lab: Lab) -> Cluster:
     )
 
 
-def _masters_only(lab: Lab, inventory: dict[str, Any]) -> Path:
+def masters_only(lab: Lab, inventory: dict[str, Any]) -> Path:
     """Write an inventory without workers, which are not part of the outage and would only prolong the rounds."""
     masters = {key: value for key, value in inventory.items() if key != "workers"}
     masters["policies"] = {"volumes": "none"}

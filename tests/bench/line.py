@@ -1,7 +1,7 @@
 """`make bench-line`: what a slow line costs a restore, in seconds and in round trips; it writes its page.
 
 The demo's cluster is restored through proxies that delay every byte. `traced.py` counts the round trips that follow one
-another.
+another, and so does the proxies' own log.
 """
 
 from __future__ import annotations
@@ -18,8 +18,8 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
 
-from tests.bench.slow_line import SlowLine
-from tests.bench.traced import AFTER, BEFORE, round_trips, seconds
+from tests.bench.slow_line import SlowLine, questions
+from tests.bench.traced import AFTER, BEFORE, round_trips, seconds, spans
 from tests.bench.transfer_plot import Bar, Group, plot
 from tests.demo.cluster import NAME, Cluster, hosts
 from tests.demo.host.init import adopt_orphans, end_descendants
@@ -49,10 +49,11 @@ Of {rounds} rounds on each line, by turns, this is the one with the median outag
 ```
 
 Round trips that follow one another: {outage} in the outage, {run} in the whole run. They are
-counted at the slowest line.
+counted at the slowest line, in the program. The proxies' own log gives {outage_seen} and {run_seen}: it sees no
+contents, and counts every script that is sent a round trip or more after the one before.
 
-| part | round trips | {lines} |
-| --- | --: | --: | --: | --: | --: |
+| part | round trips | by the proxies | {lines} |
+| --- | --: | --: | --: | --: | --: | --: |
 {trips}
 
 ![Seconds of each phase](bench-line.svg)
@@ -66,12 +67,13 @@ etcd and SSH are real. The Kublr agent, kubelet, API server and Docker are stand
 
 @dataclass(frozen=True, slots=True)
 class Round:
-    """One restore: its own figures, and seconds and round trips by part."""
+    """One restore: its own figures, and seconds and round trips by part. ``seen`` are those in the proxies' log."""
 
     outage_s: float
     total_s: float
     seconds: Mapping[str, float]
     trips: Counter[str]
+    seen: Mapping[str, int]
 
 
 async def restore(story: Story, round_trip_ms: int, loss: float) -> Round:
@@ -82,9 +84,10 @@ async def restore(story: Story, round_trip_ms: int, loss: float) -> Round:
     argv = [sys.executable, "-m", "tests.bench.traced", str(log_of(story)), "restore"]
     argv += ["-i", str(inventory), "--snapshot", str(story.snapshot)]
     argv += ["--confirm", NAME, "--override", "quorum-healthy", "--json"]
+    sent: list[tuple[float, int]] = []
     async with contextlib.AsyncExitStack() as lines:
         for host in cluster.site.hosts:
-            line = SlowLine(host.address, PORT, Folders.ssh_port, round_trip_ms / 1000, loss)
+            line = SlowLine(host.address, PORT, Folders.ssh_port, round_trip_ms / 1000, loss, sent)
             await lines.enter_async_context(line.open())
         process = await asyncio.create_subprocess_exec(*argv, env=story.environment(), stdout=asyncio.subprocess.PIPE)
         printed, _ = await process.communicate()
@@ -92,7 +95,8 @@ async def restore(story: Story, round_trip_ms: int, loss: float) -> Round:
         raise SystemExit(f"the restore at {round_trip_ms} ms ended with {process.returncode}")
     result, log = json.loads(printed), log_of(story)
     trips = round_trips(log, round_trip_ms / 1000) if round_trip_ms else Counter()
-    return Round(result["outage_s"], result["total_s"], seconds(log), trips)
+    seen = {part: questions(sent, *span, round_trip_ms / 1000) for part, span in spans(log).items()}
+    return Round(result["outage_s"], result["total_s"], seconds(log), trips, seen)
 
 
 def log_of(story: Story) -> Path:
@@ -133,9 +137,10 @@ def page(results: Mapping[tuple[int, float], Round]) -> str:
     times = [
         f"| {ms} ms | {loss:.0%} | {it.outage_s:.1f} s | {it.total_s:.1f} s |" for (ms, loss), it in results.items()
     ]
-    trips = results[LINES[-1]].trips
+    trips, seen = results[LINES[-1]].trips, results[LINES[-1]].seen
     parts = [
-        f"| {part} | {trips[part]} | {' | '.join(f'{it.seconds.get(part, 0):.1f} s' for it in results.values())} |"
+        f"| {part} | {trips[part]} | {seen[part]} | "
+        + "".join(f"{it.seconds.get(part, 0):.1f} s | " for it in results.values()).strip()
         for part in reversed(trips)
     ]
     direct_s, slow_s, lossy_s, slowest_s = (results[line].outage_s for line in LINES)
@@ -152,6 +157,8 @@ def page(results: Mapping[tuple[int, float], Round]) -> str:
         times="\n".join(times),
         outage=sum(trips[phase] for phase in OUTAGE) - 1,
         run=sum(number for part, number in trips.items() if part not in (BEFORE, AFTER)),
+        outage_seen=sum(seen[phase] for phase in OUTAGE) - 1,
+        run_seen=sum(number for part, number in seen.items() if part not in (BEFORE, AFTER)),
         rounds=ROUNDS,
         lines=" | ".join(f"{ms} ms{', lossy' if loss else ''}" for ms, loss in LINES),
         trips="\n".join(parts),

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Iterable
 from dataclasses import dataclass, field
 from random import Random
 
@@ -13,18 +13,34 @@ _SEGMENT = 1448
 """Bytes of a full TCP segment over Ethernet."""
 _RETRANSMIT_S = 0.2
 """The least time after which Linux sends a lost segment again, added to a round trip (RFC 6298; TCP_RTO_MIN)."""
+_QUESTION = 512
+"""Bytes of the shortest script. Heartbeats and SSH's own messages are shorter."""
+
+
+def questions(sent: Iterable[tuple[float, int]], began_s: float, ended_s: float, round_trip_s: float) -> int:
+    """Count the most questions in that time of which each may have waited for the answer to the one before.
+
+    The line sees no contents, so it counts a question that merely came a round trip later, too.
+    """
+    found, answered_s = 0, began_s
+    for at_s, size_bytes in sorted(sent):
+        if size_bytes >= _QUESTION and answered_s <= at_s < ended_s:
+            found, answered_s = found + 1, at_s + round_trip_s
+    return found
 
 
 @dataclass(frozen=True, slots=True)
 class SlowLine:
     """Listens on ``port`` of a host's address, for its sshd. ``round_trip_s`` is added to each question and answer.
-    ``loss`` is the share of segments that arrive at the second try only, and hold up what follows them, as with TCP."""
+    ``loss`` is the share of segments that arrive at the second try only, and hold up what follows them, as with TCP.
+    ``sent`` is its log: when the laptop sent bytes, in monotonic seconds, and how many."""
 
     address: str
     port: int
     sshd_port: int
     round_trip_s: float
     loss: float = 0.0
+    sent: list[tuple[float, int]] = field(default_factory=list)
     _chance: Random = field(default_factory=lambda: Random(1))  # the same losses in each run
 
     @contextlib.asynccontextmanager
@@ -35,7 +51,7 @@ class SlowLine:
     async def _carry(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         their_reader, their_writer = await asyncio.open_connection(self.address, self.sshd_port)
         with contextlib.suppress(asyncio.CancelledError):  # at the end, by the server that is closed
-            await asyncio.gather(self._late(reader, their_writer), self._late(their_reader, writer))
+            await asyncio.gather(self._late(reader, their_writer, self.sent), self._late(their_reader, writer, []))
 
     def _again_s(self, size_bytes: int) -> float:
         """How much later these bytes arrive because a segment of them is lost."""
@@ -43,7 +59,9 @@ class SlowLine:
         is_lost = self._chance.random() > (1 - self.loss) ** segments
         return self.round_trip_s + _RETRANSMIT_S if is_lost else 0.0
 
-    async def _late(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def _late(
+        self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, log: list[tuple[float, int]]
+    ) -> None:
         """Hand on one direction. Bytes that come while others are on their way do not wait for them."""
         loop = asyncio.get_running_loop()
         under_way: asyncio.Queue[tuple[float, bytes]] = asyncio.Queue()
@@ -63,6 +81,7 @@ class SlowLine:
             data = b"-"
             while data:
                 data = await reader.read(_CHUNK)
+                log.append((loop.time(), len(data)))
                 under_way.put_nowait((loop.time() + self.round_trip_s / 2 + self._again_s(len(data)), data))
         with contextlib.suppress(OSError):
             await arriving

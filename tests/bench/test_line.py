@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.bench.slow_line import questions
 from tests.bench.traced import Call, round_trips, seconds
 
 
@@ -24,3 +25,8 @@ def test_calls_side_by_side_count_once_and_starting_a_shell_counts(tmp_path: Pat
     log.write_text("".join(f"{json.dumps(asdict(call))}\n" for call in calls))
     assert round_trips(log, 0.6) == {"claim": 3, "stop": 1, "stage": 3}
     assert seconds(log) == pytest.approx({"claim": 2.0, "stop": 0.9, "stage": 2.0})
+
+
+def test_the_line_counts_scripts_that_are_a_round_trip_apart() -> None:
+    side_by_side, heartbeat, too_late = [(1.0, 4000), (1.1, 4000)], (1.8, 60), (9.0, 4000)
+    assert questions([*side_by_side, heartbeat, (2.5, 4000), too_late], 0.0, 5.0, 0.6) == 2

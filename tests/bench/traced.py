@@ -60,12 +60,17 @@ def round_trips(log: Path, round_trip_s: float) -> Counter[str]:
 
 def seconds(log: Path) -> dict[str, float]:
     """Return the seconds of each part: from its first call to the first one of the next part."""
+    return {part: end_s - start_s for part, (start_s, end_s) in spans(log).items()}
+
+
+def spans(log: Path) -> dict[str, tuple[float, float]]:
+    """Return when each part began and ended, in monotonic seconds."""
     calls = sorted(_calls(log), key=lambda call: call.began_s)
     began: dict[str, float] = {}
     for call in calls:
         began.setdefault(call.part, call.began_s)
     edges = pairwise((*began.values(), max(call.ended_s for call in calls)))
-    return {part: end_s - start_s for part, (start_s, end_s) in zip(began, edges, strict=True)}
+    return dict(zip(began, edges, strict=True))
 
 
 def _calls(log: Path) -> list[Call]:
