@@ -151,6 +151,7 @@ class Manual:
                 "kept": master.kept,
                 "wal": master.etcd.wal_dir,
                 "kept_wal": master.kept_wal,
+                "staged": master.staged,
                 "staged_wal": master.staged_wal,
             },
             rerunnable=True,

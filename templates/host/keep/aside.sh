@@ -1,6 +1,6 @@
 # Sets the old data aside, by a rename. A log in a folder of its own follows, file by file.
-# values: member kept [wal] [kept_wal] [staged_wal]
-#   staged_wal       in the folder of the log too: if it is gone, that disk is not mounted
+# values: member kept [wal] [kept_wal] [staged] [staged_wal]
+#   staged           on the disk of the data, and staged_wal on that of the log: if one is gone, its disk is not mounted
 #   RUN/kept         device, inode, birth, size, path of every old file: a restored member must not run on these
 #   RUN/kept.inode   of the old member folder, until RUN/kept exists
 #   RUN/kept.stats   inode, size, time of the last change, path of every old file: unchanged if it is to be put back
@@ -13,7 +13,9 @@ umask 077
 refuse_unless_held
 lock_member "$member"
 [ ! -e "$list" ] || exit 0
-[ -z "$staged_wal" ] || [ -d "$staged_wal" ] || refuse "$staged_wal is gone: is its disk mounted?"
+for folder in "$staged" "$staged_wal"; do
+    [ -z "$folder" ] || [ -d "$folder" ] || refuse "$folder is gone: is its disk mounted?"
+done
 if [ ! -e "$kept" ] && { [ ! -d "$member" ] || [ -z "$(find "$member" -type f -print -quit)" ]; }; then
     [ -z "$wal" ] || [ -z "$(wal_files "$wal")" ] || refuse "there is a log in $wal, but no data in $member"
     [ ! -d "$member" ] || rename "$member" "$kept.empty" || exit 1

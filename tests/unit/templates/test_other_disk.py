@@ -73,3 +73,11 @@ def test_manifest_that_was_cut_off_on_the_way_to_another_disk_is_copied_again(ho
         name: f"{name}\n" for name in ("kube-vip.yaml", *FILES)
     }
     assert not aside.exists()
+
+
+def test_a_disk_that_is_not_mounted_is_not_a_master_without_data(host: FakeHost) -> None:
+    """A late master may have rebooted since its data was staged."""
+    host.hold()
+    ended = host.act("keep/aside.sh", member=host.member, kept=host.root / "kept", staged=host.root / "staged")
+    assert (ended.returncode, "is its disk mounted?" in ended.stdout) == (3, True)
+    assert not (host.folder / "kept").exists()
