@@ -66,6 +66,7 @@ class Coordinator:
     _late: Late = field(init=False)
     _acting: Acting = field(init=False)
     _runner: StepRunner = field(init=False)
+    _was_up: bool = False  # an earlier attempt has ended the outage: a late master does not prolong it
     _opened_at_s: dict[PhaseName, float] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
@@ -95,7 +96,7 @@ class Coordinator:
             raise
 
     async def _run(self) -> Result:
-        self.stop.gracefully = True
+        self.stop.gracefully, self._was_up = True, self.result.up_at_s is not None
         self.reporter.begin(tuple(phase.name for phase in self.plan.phases))
         self.reporter.note("waiting until no older step is running on the masters")
         stopped = [host.name for host in self.plan.inventory.stopped if host.name not in self.late]
@@ -110,7 +111,7 @@ class Coordinator:
         for host in {step.host for phase in self.plan.phases for step in phase.steps} & self.remotes.keys():
             self.remotes[host].get_ready()
         await self._late.record()
-        await self._phases(missed_phases(self.plan, records))
+        await self._phases(missed_phases(self.plan, records, self.late))
         self.result.etcd_down_at_s = None  # the others' etcd has stopped in an earlier attempt
         await self._phases(self.plan.phases[next_phase(self.plan, records) :])
         self._late.refuse_end()
@@ -162,7 +163,7 @@ class Coordinator:
         self._check_stop()
         if phase.barrier:
             await self._barrier(phase, phase.barrier)
-        if phase.name in (PhaseName.START, PhaseName.API):
+        if phase.name in (PhaseName.START, PhaseName.API) and not self._was_up:
             self.result.up_at_s = self.clock.monotonic()
 
     async def _steps(self, phase: Phase) -> None:

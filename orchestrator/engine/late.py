@@ -148,4 +148,6 @@ class Late:
         if self.hosts:
             names = listed(sorted(self.hosts))
             text = f"{names} is not started yet: the others serve without it; resume the run when it is ready"
-            raise HaltedError(text, resume(self.plan.run))
+            # The late master may have the plan from before these were left out.
+            gone = [word for host in self.plan.inventory.left_out for word in ("--without", host.name)]
+            raise HaltedError(text, resume(self.plan.run, *gone))

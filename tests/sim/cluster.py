@@ -84,14 +84,13 @@ def make_plan(inventory: Inventory, run: str, laptop: str = LAPTOP, *, manual: b
     members = len(inventory.masters) + len(inventory.left_out)
     quorum = 2 * len(inventory.masters) > members
     resolved = {f"etcd{index}.kublr.local": f"10.20.0.{11 + index}" for index in range(members)}  # by the pod itself
-    servers = tuple(f"https://{name}:2379" for name in (resolved if members == SHARING else ("127.0.0.1",)))
+    servers = tuple(f"https://{name}:2379" for name in resolved if members == SHARING)
     views = {
         name: builders.altered(
-            view,
+            builders.self_contained(view, *servers),
             config=replace(builders.etcd_of(view), aliases=resolved, checks_peers=members > 3),
             tools=(Tool(ToolPlace.HOST, "/usr/local/bin/etcdutl", "3.5.21"),),
             owner="0:0 700 ?",
-            etcd_servers=servers,
         )
         for name, view in builders.masters(members, resolving=False, quorum=quorum).items()
         if name in {host.name for host in inventory.masters}

@@ -152,6 +152,20 @@ def test_a_run_with_a_late_master_can_be_aborted_before_the_start() -> None:
     assert (story.did, story.violations) == ("abort", [])
 
 
+def test_the_late_master_takes_the_place_of_another_that_falls_silent() -> None:
+    serving: list[set[str]] = []
+
+    def swap(world: World) -> None:
+        serving.append({host.name for host in world.masters if host.answers and world.api_ready(host)})
+        world.late = frozenset(("master-2",)) - world.late
+        world.hosts["master-2"].is_reachable = not world.late
+
+    frozen = {calls_at("stop.unit.kublr")[0]: GOES["frozen for a while"]}
+    story = tell(frozen, vendor=MANUAL, inventory=POLICY, between=swap)
+    assert (story.violations, story.left) == ([], undisturbed().left)
+    assert serving == [{"master-2", "master-3"}, {"master-1", "master-3"}]
+
+
 def test_the_laptop_dies_anywhere_while_a_master_is_late_or_catches_up() -> None:
     first = calls_at("stop.unit.kublr")[0]
     gone = {first: GOES["frozen for a while"]}

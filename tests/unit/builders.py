@@ -14,6 +14,7 @@ from orchestrator.adapters.templates import read_templates
 from orchestrator.core.checks import Method, check_all
 from orchestrator.core.hosts.etcd_config import EtcdConfig, Tls
 from orchestrator.core.hosts.static_pods import Part, StaticPod
+from orchestrator.core.hosts.trust import StartNeeds
 from orchestrator.core.hosts.view import Disk, LiveMember, MachineView, MasterView, MemberView, VolumeView
 from orchestrator.core.inventory.declared import Policies, Restart, Units, Volumes, VolumesHook, WorkerPolicy
 from orchestrator.core.inventory.inventory import Host, Inventory, Role
@@ -110,6 +111,14 @@ def masters(count: int = 3, *, resolving: bool = True, quorum: bool = False) -> 
         )
         for index in range(count)
     }
+
+
+def self_contained(view: MasterView, *etcd_servers: str, api_server: str = "https://127.0.0.1:6443") -> MasterView:
+    """The view of a master whose API server uses its own member, or these, and whose controllers use that server."""
+    path = "/etc/kubernetes/controllers.conf"
+    pods = tuple(replace(pod, flags=(("kubeconfig", path),)) for pod in view.pods)
+    servers = etcd_servers or ("https://127.0.0.1:2379",)
+    return altered(view, etcd_servers=servers, pods=pods, needs=StartNeeds(servers=((path, api_server),)))
 
 
 def altered(view: MasterView, **changes: object) -> MasterView:

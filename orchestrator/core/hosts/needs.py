@@ -56,7 +56,7 @@ def users_of(path: str, pods: Iterable[StaticPod]) -> str:
     return " and ".join(dict.fromkeys(pod.part or pod.name for pod in named)) or "kubelet"
 
 
-FACTS = {"lib/needs.sh": "missing_needs needed_certificates"}
+FACTS = {"lib/needs.sh": "kubeconfig_servers missing_needs needed_certificates"}
 _NEEDS_MAX = 1000
 """Each may become a finding. A control plane has about 50."""
 
@@ -65,6 +65,7 @@ def read_needs(facts: Mapping[str, str]) -> StartNeeds:
     """Parse the output of `templates/host/lib/needs.sh`."""
     missing = [line.partition(" ")[::2] for line in facts.get("missing_needs", "").splitlines()[:_NEEDS_MAX]]
     shown = [line.split("\t") for line in facts.get("needed_certificates", "").splitlines()[:_NEEDS_MAX]]
+    servers = [line.partition(" ")[::2] for line in facts.get("kubeconfig_servers", "").splitlines()[:_NEEDS_MAX]]
     return StartNeeds(
         certificates=tuple(
             Certificate(path, state, ends, frozenset())
@@ -72,4 +73,5 @@ def read_needs(facts: Mapping[str, str]) -> StartNeeds:
         ),
         missing_files=tuple(what for kind, what in missing if kind == "file"),
         missing_images=tuple(what for kind, what in missing if kind == "image"),
+        servers=tuple(servers),
     )

@@ -31,8 +31,9 @@ class Trust:
 @dataclass(frozen=True, slots=True)
 class StartNeeds:
     """What the control plane of a host needs to start again: its certificates, and the files and images that are
-    missing. Empty if it was not asked."""
+    missing. ``servers`` are the path of a kubeconfig and the URL of an API server in it. Empty if it was not asked."""
 
     certificates: tuple[Certificate, ...] = ()
     missing_files: tuple[str, ...] = ()
     missing_images: tuple[str, ...] = ()
+    servers: tuple[tuple[str, str], ...] = ()

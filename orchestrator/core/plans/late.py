@@ -6,9 +6,9 @@ From phase start on it is always safe. Every master has the restored data, and n
 alive: it can only stay down or join the others.
 
 Earlier, its old etcd and its old API server may live on. They do no harm if the master is self-contained: the old etcd
-has no quorum, so it takes no write, and the old API server knows no other etcd. It fails /readyz, but still answers
-reads from its cache. An old API server that knows other members would serve that cache on the restored data, and let
-its controllers write there: then all wait until the barrier of commit has seen it dead.
+has no quorum, so it takes no write; the old API server knows no other etcd, and the old controllers no other API
+server. It fails /readyz, but still answers reads from its cache. On any other master, old caches would meet the
+restored data, and old controllers would write there: then all wait until the barrier of commit has seen them dead.
 """
 
 from __future__ import annotations
@@ -16,6 +16,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from orchestrator.core.hosts.network import is_loopback, name_of, port_of
+from orchestrator.core.hosts.static_pods import Part
+from orchestrator.core.hosts.view import MasterView
 from orchestrator.core.inventory.declared import LateMaster
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.plan import Phase
@@ -25,15 +27,20 @@ from orchestrator.core.runs.late import balancer_advice
 
 _STARTING = (PhaseName.START, PhaseName.API)
 _STOPPING = (PhaseName.STOP, PhaseName.DOWN, PhaseName.KEEP, PhaseName.COMMIT)
+_CONTROLLERS = (Part.CONTROLLER_MANAGER, Part.SCHEDULER)
 
 
-def by_quorum(phases: Sequence[Phase], inventory: Inventory, masters: Sequence[Master]) -> tuple[Phase, ...]:
+def by_quorum(
+    phases: Sequence[Phase], inventory: Inventory, masters: Sequence[Master], *, bumps: bool
+) -> tuple[Phase, ...]:
     """The phases of a manual restore, with a mark on each that a quorum may go through without a late master.
 
-    Persistent volumes are put back while all masters are down: nobody can do that later for one of them.
+    Without a revision bump, a client that has read from an old API server would never list again. Persistent volumes
+    are put back while all masters are down: nobody can do that later for one of them.
     """
     has_volumes = any(phase.steps for phase in phases if phase.name is PhaseName.VOLUMES)
-    names = (*_STOPPING, *_STARTING) if are_self_contained(inventory, masters) and not has_volumes else _STARTING
+    is_early = bumps and not has_volumes and _are_self_contained(inventory, masters)
+    names = (*_STOPPING, *_STARTING) if is_early else _STARTING
     marked = [phase.model_copy(update={"by_quorum": phase.name in names}) for phase in phases]
     if inventory.policies.late_master is LateMaster.WAIT:
         return tuple(marked)
@@ -41,25 +48,41 @@ def by_quorum(phases: Sequence[Phase], inventory: Inventory, masters: Sequence[M
     return tuple(phase.model_copy(update={"note": note}) if phase.name is names[0] else phase for phase in marked)
 
 
-def are_self_contained(inventory: Inventory, masters: Sequence[Master]) -> bool:
-    """Whether each API server uses the member on its own host alone, and the old cluster has no other members than the
-    restored one: then a minority of these masters is a minority of the old cluster, too."""
+def _are_self_contained(inventory: Inventory, masters: Sequence[Master]) -> bool:
+    """If the old cluster has the same members as the restored one, late masters are a minority of it, too."""
     restored = {master.etcd.peer_url for master in masters}
     old = [live.members.values() for master in masters if (live := master.view.member.live)]
     return (
-        inventory.stopped == inventory.masters
+        not inventory.api_hosts
         and not inventory.left_out
         and all({url for urls in members for url in urls} == restored for members in old)
-        and all(map(_uses_own_member, masters))
+        and all(map(_is_self_contained, masters))
     )
 
 
-def _uses_own_member(master: Master) -> bool:
-    """A proxy on the same host may lead to all members, but has a port of its own."""
-    machine, urls = master.view.machine, master.view.api.etcd_servers
+def _is_self_contained(master: Master) -> bool:
+    """Whether its API server is known to use only its member, and its controllers only its API server."""
+    view = master.view
+    return _are_here(view.api.etcd_servers, port_of(master.etcd.client_url), view) and all(
+        _are_here(_api_servers_of(part, view), view.api.port, view) for part in _CONTROLLERS
+    )
+
+
+def _api_servers_of(part: Part, view: MasterView) -> Sequence[str]:
+    flags = dict(flag for pod in view.pods if pod.part is part for flag in pod.flags)
+    if "master" in flags:  # it overrides the kubeconfig
+        return [flags["master"]]
+    return [url for path, url in view.needs.servers if path == flags.get("kubeconfig")]
+
+
+def _are_here(urls: Sequence[str], port: int, view: MasterView) -> bool:
+    """Whether there are URLs, and all lead to that port of this host. A proxy to other hosts has another port."""
 
     def is_here(name: str) -> bool:
-        addresses = machine.resolves.get(name) or (name,)
-        return name == "localhost" or all(is_loopback(it) or it in machine.own_addresses for it in addresses)
+        addresses = view.machine.resolves.get(name) or (name,)
+        return name == "localhost" or all(is_loopback(it) or it in view.machine.own_addresses for it in addresses)
 
-    return bool(urls) and all(is_here(name_of(url)) and port_of(url) == port_of(master.etcd.client_url) for url in urls)
+    try:
+        return bool(urls) and all(is_here(name_of(url)) and port_of(url) == port for url in urls)
+    except ValueError:  # not a URL
+        return False

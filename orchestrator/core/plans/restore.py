@@ -86,7 +86,12 @@ class Restore:
             *ready,
             *self.from_stop(),
         )
-        return by_quorum(phases, self.inventory, self.masters) if self.strategy.expected.cluster_id else phases
+        expected = self.strategy.expected
+        if not expected.cluster_id:  # the vendor's agent may keep the old one
+            return phases
+        return by_quorum(
+            phases, self.inventory, self.masters, bumps=expected.revision > self.strategy.snapshot.revision
+        )
 
     def from_stop(self) -> tuple[Phase, ...]:
         """The phases from stop on, which an undo has, too."""

@@ -35,14 +35,17 @@ def marker_of(host: str) -> str:
 
 
 def late_masters(plan: Plan, records: Records) -> frozenset[str]:
-    """The masters that an earlier attempt has gone on without, and that none has started since. No master alone says
-    so."""
+    """The masters that an earlier attempt has gone on without, and that none has started since."""
+    return frozenset(host for host in _once_late(plan, records) if not _is_started(plan, host, records))
+
+
+def _once_late(plan: Plan, records: Records) -> list[str]:
+    """Most of those that can know must say so: the masters that answer, and that were not late themselves."""
+    if not any(phase.by_quorum for phase in plan.phases):
+        return []
     told = Counter(name for its in records.values() for name in {record.step for record in its})
-    return frozenset(
-        host
-        for host in plan.masters
-        if 2 * told[marker_of(host)] > len(plan.masters) - 1 and not _is_started(plan, host, records)
-    )
+    knowing = [host for host in plan.masters if host in records and not told[marker_of(host)]]
+    return [host for host in plan.masters if 2 * told[marker_of(host)] > len(knowing)]
 
 
 def _is_started(plan: Plan, host: str, records: Records) -> bool:
@@ -63,15 +66,21 @@ def next_phase(plan: Plan, records: Records) -> int:
         workers = names.index(PhaseName.WORKERS)
         if sum(open_phase(plan, its) > workers for its in records.values()) == 1:
             index = workers
-    return min(index, _start_of(plan)) if late_masters(plan, records) else index
+    for host in _once_late(plan, records):
+        if not _is_started(plan, host, records):
+            index = min(index, names.index(PhaseName.START))
+        elif names[open_phase(plan, records[host])] is not PhaseName.RELEASE:  # the others got there without it
+            index = min(index, names.index(PhaseName.API))
+    return index
 
 
-def missed_phases(plan: Plan, records: Records) -> Iterator[Phase]:
+def missed_phases(plan: Plan, records: Records, unasked: Collection[str] = ()) -> Iterator[Phase]:
     """The phases before the next one that late masters have not finished, with their steps and looks alone.
 
-    A late master's own markers say how far it has come: they decide nothing about another host.
+    A late master's own markers say how far it has come: they decide nothing about another host. One that does not
+    answer may have missed all.
     """
-    reached = {host: open_phase(plan, records[host]) for host in late_masters(plan, records) if host in records}
+    reached = {host: open_phase(plan, records.get(host, ())) for host in late_masters(plan, records) - set(unasked)}
     for index, phase in enumerate(plan.phases[: next_phase(plan, records)]):
         behind = {host for host, last in reached.items() if last <= index}
         if behind and phase.by_quorum:
@@ -93,10 +102,6 @@ def is_far_enough(plan: Plan, records: Records) -> bool:
     everyone = [record for its in records.values() for record in its]
     names = filter(None, (step_name(record.step) for record in everyone))
     return open_phase(plan, everyone) >= first_by_quorum(plan) and any(name.starts_outage for name in names)
-
-
-def _start_of(plan: Plan) -> int:
-    return [phase.name for phase in plan.phases].index(PhaseName.START)
 
 
 def may_go_on(plan: Plan, masters: Collection[str]) -> bool:

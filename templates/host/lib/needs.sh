@@ -25,6 +25,12 @@ needs_facts() {
             ;;
         esac
     done | fact needed_certificates
+    told kubeconfig_servers
+    echo "$needs" | while read -r kind what _; do
+        [ "$kind" = kubeconfig ] && [ -r "$what" ] || continue
+        while read -r name value; do [ "$name" != server: ] || echo "$what $value"; done <"$what"
+    done
+    told
 }
 client_certificate() { # KUBECONFIG: only the certificate, never the key
     while read -r name value; do

@@ -45,6 +45,14 @@ def test_certificates_of_files_and_kubeconfigs(host: FakeHost) -> None:
     assert all(it.ends.endswith("GMT") for it in found.certificates if it.state != "unread")
 
 
+def test_servers_of_kubeconfigs(host: FakeHost) -> None:
+    with_runtime(host)
+    path = host.root / "scheduler.conf"
+    path.write_text("clusters:\n- cluster:\n    server: https://10.0.0.1:6443\nusers:\n- user:\n    token: secret\n")
+    found = read_needs(host.facts("observe/needs.sh", needs=f"kubeconfig {path}\nkubeconfig {host.root}/absent"))
+    assert found.servers == ((str(path), "https://10.0.0.1:6443"),)
+
+
 def test_files_and_images(host: FakeHost) -> None:
     with_runtime(host, "registry.k8s.io/etcd:3.5.1", "docker.io/library/own:1")
     images = ("registry.k8s.io/etcd:3.5.1", "own:1", "registry.k8s.io/gone:1")

@@ -83,7 +83,9 @@ class Undone:
         if not self.is_behind(master):
             return left.kept
         is_aside = self.before(master).kept in dict(left.paths)  # the step was cut off
-        return "whole" if is_aside or master.etcd.member_path in master.view.volume.members_on_disk else "none"
+        if is_aside or master.etcd.member_path in master.view.volume.members_on_disk:
+            return "whole"
+        return "" if any(fact.cluster_id for fact in self.plan.facts if fact.host == master.name) else "none"
 
     def is_behind(self, master: Master) -> bool:
         """Whether the run went on without this master before its old data was kept."""

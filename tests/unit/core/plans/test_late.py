@@ -12,23 +12,28 @@ from orchestrator.core.hosts.view import MasterView
 from orchestrator.core.inventory.declared import Volumes
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.plan import Phase
+from orchestrator.etcd.details import Bump
 from tests.sim.chance import with_late_master
 from tests.unit import builders
 
 OWN = "https://127.0.0.1:2379"
+BUMP = Bump(amount=1000, revision=builders.REVISION + 1000, hash_kv=1)
 TOOLS = (Tool(ToolPlace.HOST, "/usr/local/bin/etcdutl", "3.5.21"),)
 
 
 def masters(*first_uses: str, count: int = 3, quorum: bool = True) -> dict[str, MasterView]:
     """Masters whose API servers use their own members; that of the first one uses these."""
     return {
-        name: builders.altered(view, etcd_servers=first_uses if name == "master-1" else (OWN,), tools=TOOLS)
+        name: builders.altered(
+            builders.self_contained(view), etcd_servers=first_uses if name == "master-1" else (OWN,), tools=TOOLS
+        )
         for name, view in builders.masters(count, quorum=quorum).items()
     }
 
 
-def first(views: Mapping[str, MasterView], inventory: Inventory | None = None) -> Phase:
-    return next(phase for phase in builders.plan(inventory, views, strategy="manual").phases if phase.by_quorum)
+def first(views: Mapping[str, MasterView], inventory: Inventory | None = None, bump: Bump | None = BUMP) -> Phase:
+    phases = builders.plan(inventory, views, strategy="manual", bump=bump).phases
+    return next(phase for phase in phases if phase.by_quorum)
 
 
 @pytest.mark.parametrize(
@@ -46,6 +51,16 @@ def test_self_contained_masters_may_be_late_from_the_stop(url: str, quorum: bool
 )
 def test_an_api_server_that_may_reach_other_members_must_end_first(urls: tuple[str, ...]) -> None:
     assert first(masters(*urls)).name == "start"
+
+
+@pytest.mark.parametrize("url", ["https://10.20.0.100:6443", "https://127.0.0.1:8443", "https://[:x", ""])
+def test_controllers_that_may_reach_other_api_servers_must_end_first(url: str) -> None:
+    views = masters(OWN)
+    assert first(views | {"master-2": builders.self_contained(views["master-2"], api_server=url)}).name == "start"
+
+
+def test_without_a_bump_no_old_api_server_may_live_on() -> None:
+    assert first(masters(OWN), bump=None).name == "start"
 
 
 def test_a_member_that_is_a_quorum_by_itself_must_end_first() -> None:

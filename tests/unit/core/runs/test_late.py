@@ -53,6 +53,25 @@ def test_a_late_master_alone_goes_through_the_phases_that_it_has_missed() -> Non
     assert (keep.hosts[State.DONE], keep.hosts[State.LEFT]) == (("master-1", "master-2"), ("master-3",))
 
 
+def test_a_late_master_that_does_not_answer_is_not_shown_as_stopped() -> None:
+    late = records("master-1", "master-2")
+    del late["master-3"]
+    assert phase_states(PLAN, late)[NAMES.index(PhaseName.STOP)].hosts[State.LEFT] == ("master-3",)
+    assert list(missed_phases(PLAN, late, {"master-3"})) == []
+
+
+def test_a_master_stays_late_if_one_of_those_that_know_it_is_silent() -> None:
+    late = records("master-1", "master-2", before=NAMES.index(PhaseName.DOWN))
+    del late["master-2"]
+    assert late_masters(PLAN, late) == {"master-3"}
+    assert forgotten(PLAN, late, {"master-2"}) == {}
+
+
+def test_a_late_master_is_not_released_before_its_api_server_is_seen() -> None:
+    started = records("master-1", "master-2", before=NAMES.index(PhaseName.WORKERS))
+    assert NAMES[next_phase(PLAN, started)] == PhaseName.API
+
+
 def test_a_late_master_without_the_marker_of_its_hold_was_reset() -> None:
     late = records("master-1", "master-2", before=NAMES.index(PhaseName.STOP))
     assert forgotten(PLAN, late)["master-3"].startswith("stop.hold was done")
