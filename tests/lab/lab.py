@@ -34,7 +34,7 @@ POD_IMAGES = ("etcd:3.5.1", "kube-apiserver:standin")
 
 # Stops and removes what a case may have left on a host; reads the switches from standard input.
 _CLEAR = f"""set -eu
-rm -rf /var/lib/orchestrator /etc/systemd/system/*.d
+rm -rf /var/lib/orchestrator /etc/systemd/system/*.d /root/.ssh/*.kr-* /home/*/.ssh/*.kr-*
 systemctl daemon-reload
 systemctl stop kublr kublr-kubelet
 systemctl reset-failed

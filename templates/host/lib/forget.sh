@@ -40,8 +40,11 @@ shut_out() ( # RUN[.TRY] LOGIN AUTHORIZED_KEYS: removes the lines of that run or
 )
 take_out='
 give_up() { rm -f "$new"; echo "cannot rewrite $real: it is unchanged" >&2; exit 1; }
-[ -e "$keys" ] && mark=$(grep -o "$ours" "$keys" | head -n 1) && [ -n "$mark" ] || exit 0
-real=$(readlink -f "$keys") && new=$real.kr-$run && cp -a "$real" "$new" || give_up
+[ -e "$keys" ] || exit 0
+real=$(readlink -f "$keys") && new=$real.kr-$run || give_up
+rm -f "$new" "$new".* # copies that a power cut has left before their rename
+mark=$(grep -o "$ours" "$keys" | head -n 1) && [ -n "$mark" ] || exit 0
+cp -a "$real" "$new" || give_up
 grep -v "$ours" "$real" >"$new" || [ $? = 1 ] || give_up # 1: there are no other lines
 [ "$(grep -v "$ours" "$real" | sha256sum)" = "$(sha256sum <"$new")" ] || give_up # a full disk must not cost a line
 case $mark in

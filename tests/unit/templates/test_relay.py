@@ -129,6 +129,16 @@ def test_the_line_comes_and_goes_and_no_other_byte_changes(host: FakeHost, befor
     assert left(host) == {"attempt", "snapshot.db.part.1"}
 
 
+def test_a_copy_that_a_power_cut_has_left_is_deleted(host: FakeHost) -> None:
+    keys = host.root / "home/.ssh/authorized_keys"
+    keys.parent.mkdir(parents=True)
+    for name in ("", f".kr-{host.run}", f".kr-{host.run}.1-a1b2-0", ".kr-other"):
+        Path(f"{keys}{name}").write_text("ssh-rsa BBBB me\n")
+    (host.folder / "relay.keys").write_text(f"{LOGIN} {keys}\n")
+    assert run(host, 'forget "$state" "$run"').returncode == 0
+    assert {path.name for path in keys.parent.iterdir()} == {"authorized_keys", "authorized_keys.kr-other"}
+
+
 @WITHOUT_APPLETS
 @pytest.mark.parametrize("program", ["cp", "grep", "sync", "cat"])
 def test_a_full_disk_costs_no_key(host: FakeHost, program: str) -> None:
