@@ -330,6 +330,24 @@ async def test_lines_that_only_openssh_understands_are_no_obstacle(sshd: Sshd, h
         assert await greeting(remote) == "hello\n"
 
 
+@pytest.mark.parametrize(
+    "lines",
+    [
+        "IdentityFile {key}\nPKCS11Provider /usr/lib/opensc-pkcs11.so",
+        "IdentityFile {key}\nCertificateFile ~/.ssh/expired-and-deleted-cert.pub",
+        "Match final all\nIdentityFile {key}",
+        "IdentityFile ~/%k.pem",
+    ],
+)
+async def test_logins_that_openssh_makes(sshd: Sshd, home: Path, lines: str) -> None:
+    (home / "first-master.pem").write_bytes(Path(sshd.key).read_bytes())
+    (home / "known-127.0.0.1").write_text(sshd.known_hosts.read_text())
+    config = home / "config"
+    config.write_text(f"HostName 127.0.0.1\nUserKnownHostsFile ~/known-%h\n{lines.format(key=sshd.key)}\n")
+    async with opened(host(sshd, address="first-master", key=None, known_hosts=(), config=str(config))) as (_, remote):
+        assert await greeting(remote) == "hello\n"
+
+
 async def test_broken_ssh_config_is_reported(sshd: Sshd, home: Path) -> None:
     config = home / "config"
     config.write_text("Port many\n")

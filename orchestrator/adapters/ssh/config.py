@@ -42,8 +42,12 @@ def read_config(
     files: Sequence[str], address: str, user: str | None = None, port: int | None = None
 ) -> SSHClientConfig:
     """Read these files for one host. Raises ConfigParseError, which names the line, or OSError."""
-    settings = _Config.load(None, files, False, False, False, getpass.getuser(), user or (), address, port or ())
-    return cast(SSHClientConfig, settings)
+    login = getpass.getuser(), user or (), address, port or ()
+    settings = cast(_Config, _Config.load(None, files, False, False, False, *login))
+    if SSHClientConfig.has_match_final(settings):  # ssh_config(5), Match: a second pass adds what is still unset
+        settings = cast(_Config, _Config.load(settings, files, False, False, True, *login))
+    settings.drop_unusable()
+    return settings
 
 
 def _as_openssh(option: str, handler: _Handler) -> _Handler:
@@ -103,6 +107,23 @@ class _Config(SSHClientConfig):
     _handlers = {  # noqa: RUF012 - asyncssh declares it so
         name: (option, _as_openssh(option, handler)) for name, (option, handler) in SSHClientConfig._handlers.items()
     }
+
+    _percent_expand = SSHClientConfig._percent_expand | {"UserKnownHostsFile"}
+
+    def has_match_final(self) -> bool:
+        """Keep asyncssh from a final pass of its own, with its own parser."""
+        return False
+
+    def drop_unusable(self) -> None:
+        """OpenSSH goes on without a certificate that is missing, or a token that it cannot use; asyncssh does not."""
+        self._options.pop("PKCS11Provider", None)
+        files = cast(list[str], self._options.pop("CertificateFile", []))
+        if there := [file for file in dict.fromkeys(files) if Path(file).expanduser().is_file()]:
+            self._options["CertificateFile"] = there
+
+    def _set_tokens(self) -> None:
+        super()._set_tokens()
+        self._tokens["k"] = cast(str, self._options.get("HostKeyAlias") or self._orig_host)
 
     def parse(self, path: Path) -> None:
         """Parse a file, or one that it includes."""

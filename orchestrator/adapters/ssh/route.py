@@ -144,7 +144,7 @@ def _known_as(settings: SSHClientConfig, address: str) -> str:
 def _identity_files(settings: SSHClientConfig) -> tuple[str, ...]:
     """Return the ssh_config's keys that exist: OpenSSH accepts a missing file, asyncssh does not."""
     files = cast(list[str], settings.get("IdentityFile", []))
-    paths = (Path(file).expanduser() for file in files)
+    paths = (Path(file).expanduser() for file in dict.fromkeys(files))
     return tuple(str(path) for path in paths if path.is_file())
 
 
