@@ -13,6 +13,7 @@ SHELLS = frozenset(("sh", "ash", "bash", "dash"))
 _STARTERS = frozenset(("busybox", "env", "exec", "go-runner", "hyperkube", "nice", "tini", "dumb-init"))
 _BEGINS = frozenset((";", "&", "&&", "|", "||", "(", "{", "then", "do", "else", "exec"))
 """After these words a shell expects a program."""
+_BRANCHES = frozenset(("if", "case", "&&", "||"))
 _ALONE = frozenset(("-d", "--detach", "-i", "--interactive", "-t", "--tty", "-it", "--rm", "--init", "--privileged"))
 """Options of `docker run` without a value."""
 _PLAIN = re.compile(r"""(?:GOMAXPROCS=\$\(nproc\) +)?(?:exec +)?(/[\w/.,:=@%+"' \[\]-]*)""")
@@ -60,6 +61,13 @@ def script_of(words: Sequence[str]) -> tuple[str, ...]:
     if not words or posixpath.basename(words[0]) not in SHELLS:
         return ()
     return shell_words(next((word for option, word in pairwise(words) if re.fullmatch("-[a-z]*c", option)), ""))
+
+
+def assigned(script: Sequence[str]) -> Iterator[tuple[str, str]]:
+    """The variables that a script sets to plain text. None if it has branches: nobody knows which of them it takes."""
+    if _BRANCHES.isdisjoint(script):
+        pairs = (word.partition("=") for word in script)
+        yield from ((name, value) for name, equals, value in pairs if equals and not {"$", "`"} & set(value))
 
 
 def shell_words(text: str) -> tuple[str, ...]:

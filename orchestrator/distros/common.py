@@ -37,8 +37,8 @@ FACTS = {
     "lib/pod_facts.sh": "live_restore",
     "lib/run_facts.sh": "attempts claim hold silent_s",
     "observe/volume.sh": "data_disk data_entries data_inodes data_kib data_stat data_written database_bytes"
-    " etcd_version member_links members_on_disk missing_certificates mounts_within owner parent_device real_paths"
-    " sudo_logs tools versions wal_disk",
+    " database_unused etcd_version member_links members_on_disk missing_certificates mounts_within owner parent_device"
+    " real_paths sudo_logs tools versions wal_disk",
 }
 
 _UNIT = re.compile(r"[\w:.\\@-]+", re.ASCII)
@@ -120,6 +120,7 @@ def read_volume(view: MasterView, facts: dict[str, str]) -> MasterView:
         database_bytes=whole_number(facts.get("database_bytes", "")),
         data_written_s=whole_number(facts.get("data_written", "")),
         keeps_beside=bool(stat) and stat[0] == facts.get("parent_device", "").strip(),
+        is_unused="database_unused" in facts,
         members_on_disk=tuple(facts.get("members_on_disk", "").split()),
         data_entries=tuple(facts.get("data_entries", "").splitlines()),
         member_links=tuple(facts.get("member_links", "").splitlines()),

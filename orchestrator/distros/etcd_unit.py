@@ -19,7 +19,7 @@ from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.call import Exec
 from orchestrator.core.model.header import Values
 from orchestrator.distros import common, host_files
-from orchestrator.distros.command import DockerRun, docker_run, on_host, shell_words
+from orchestrator.distros.command import DockerRun, assigned, docker_run, on_host, shell_words
 from orchestrator.distros.host_yaml import read_documents
 from orchestrator.distros.settings import (
     SettingsError,
@@ -142,7 +142,8 @@ def _settings(
     words = flag_settings(flags(argv[1:]))
     config = words.get("config-file") or service.environment.get("ETCD_CONFIG_FILE", "")
     if not config:
-        from_environment = environment_settings(service.environment.items())
+        passed = assigned(container.values("-e", "--env") if container else ())
+        from_environment = environment_settings((*service.environment.items(), *passed))
         return {name: value for name, value in from_environment.items() if value} | words, unit
     if facts.get("config_path", "").strip() != config:
         raise SettingsError(f"{unit}: etcd's configuration file {config} cannot be read")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from contextlib import suppress
 
 from orchestrator.core.hosts.http import parse_http
 from orchestrator.core.hosts.sockets import parse_address
@@ -31,11 +32,10 @@ _NEEDS_USER = ("user name is empty", "permission denied", "CommonName of client 
 
 def parse_live(facts: dict[str, str]) -> LiveMember | None:
     """Parse one member's answers on its peer and client port; None if the peer port did not answer."""
-    peer, version, hashkv, health = (
-        parse_http(facts.get(name, "")) for name in ("peer_members", "peer_version", "peer_hashkv", "client_health")
+    peer, version, health = (
+        parse_http(facts.get(name, "")) for name in ("peer_members", "peer_version", "client_health")
     )
     try:
-        answer = parse_hash_kv(hashkv.body)
         members = {member_key(it.name, it.peer_urls): it for it in parse_members(peer.body)}
         return LiveMember(
             version=parse_versions(version.body).server,
@@ -43,8 +43,7 @@ def parse_live(facts: dict[str, str]) -> LiveMember | None:
             members={key: member.peer_urls for key, member in members.items()},
             ids={key: member.id for key, member in members.items()},
             learners=frozenset(key for key, member in members.items() if member.is_learner),
-            revision=answer.revision,
-            hash_kv=answer.hash_kv,
+            revision=_revision(facts),
             answers_clients=bool(health.body),
             has_quorum=bool(health.body) and parse_health(health.body).healthy,
             kube_system_uid=_uid(parse_http(facts.get("kube_system", "")).body),
@@ -54,6 +53,14 @@ def parse_live(facts: dict[str, str]) -> LiveMember | None:
         )
     except AnswerError:
         return None
+
+
+def _revision(facts: dict[str, str]) -> int:
+    """Read the revision from whichever answer has it; 0 if none has."""
+    for name, parse in (("kube_system", parse_range), ("peer_hashkv", parse_hash_kv)):
+        with suppress(AnswerError):
+            return parse(parse_http(facts.get(name, "")).body).revision
+    return 0
 
 
 def _uid(answer: str) -> str | None:

@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from orchestrator.core.hosts.static_pods import Part
-from orchestrator.distros.command import SHELLS, Expansions, on_host, programs, script_of
+from orchestrator.distros.command import SHELLS, Expansions, assigned, on_host, programs, script_of
 from orchestrator.distros.host_yaml import read_documents
 from orchestrator.distros.settings import SettingsError, Words, environment_settings, flag_settings, flags
 
@@ -46,8 +46,9 @@ class Container:
 
     @property
     def settings(self) -> dict[str, str]:
-        """Etcd's settings: its variables, and its flags, which win."""
-        return environment_settings(self.environment.items()) | flag_settings(self.flags)
+        """Etcd's settings: its variables, those of its script, and its flags; the later ones win."""
+        variables = (*self.environment.items(), *assigned(script_of(self.words)))
+        return environment_settings(variables) | flag_settings(self.flags)
 
     @property
     def part(self) -> Part | None:

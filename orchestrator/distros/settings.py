@@ -32,6 +32,9 @@ READ = (
 )
 """All settings of etcd that a restore uses."""
 
+_SWITCHES = ("force-new-cluster", "experimental-initial-corrupt-check", "peer-client-cert-auth", "peer-auto-tls")
+"""Flags that never take the next word as their value (Go, package flag). In a script that word may be `;` or `>log`."""
+
 _EVERYWHERE = ("", "0.0.0.0", "::")  # noqa: S104 - only compared with
 
 Words = tuple[tuple[str, str], ...]
@@ -48,7 +51,8 @@ def flags(words: Sequence[str]) -> Words:
     for word, following in zip_longest(words, words[1:], fillvalue=""):
         if word.startswith("-"):
             name, equals, value = word.lstrip("-").partition("=")
-            found.append((name, value if equals else following if following[:1] not in ("", "-") else "true"))
+            is_alone = name in _SWITCHES or following[:1] in ("", "-")
+            found.append((name, value if equals else "true" if is_alone else following))
     return tuple(found)
 
 
@@ -84,6 +88,7 @@ def etcd_config(
     http_urls = settings.get("listen-client-http-urls", "")  # with it, the client port speaks gRPC only
     name, peer_url = required(settings, "name", path), _peer_url(settings, path)
     client_url = required(settings, "advertise-client-urls", path).split(",")[0]
+    http_url = _http_url(http_urls, client_url)
     return EtcdConfig(
         member=name,
         peer_url=peer_url,
@@ -94,9 +99,9 @@ def etcd_config(
         member_path=member_path,
         peer_tls=_tls(settings, "peer-", certificate),
         client_tls=_tls(settings, "", certificate),
-        address=_listen_address(settings.get("listen-peer-urls", "")),
-        client_address=_listen_address(http_urls or settings.get("listen-client-urls", "")),
-        http_url=_http_url(http_urls, client_url),
+        address=_listen_address(settings.get("listen-peer-urls", ""), peer_url),
+        client_address=_listen_address(http_urls or settings.get("listen-client-urls", ""), http_url or client_url),
+        http_url=http_url,
         aliases=dict(aliases),
         image=image,
         wal_dir=_wal_dir(on_host(settings.get("wal-dir", "")), member_path),
@@ -201,8 +206,14 @@ def _initial_cluster(text: str, path: str) -> dict[str, str]:
     return members
 
 
-def _listen_address(urls: str) -> str:
-    host = urlsplit(urls.split(",")[0]).hostname or ""
+def _listen_address(urls: str, asked: str) -> str:
+    """Return the address that listens with the scheme and port of ``asked``: others may be plain HTTP on loopback."""
+
+    def door(url: str) -> tuple[str, str]:
+        return url.partition(":")[0], url.rstrip("/").rpartition(":")[2]
+
+    listed = [url.strip() for url in urls.split(",")]
+    host = urlsplit(next((url for url in listed if door(url) == door(asked)), listed[0])).hostname or ""
     return "127.0.0.1" if host in (*_EVERYWHERE, "localhost") else host
 
 

@@ -42,15 +42,16 @@ def members_fit(inventory: Inventory, views: Mapping[str, MasterView]) -> Iterat
 def _own_list(host: str, etcd: EtcdConfig, names: Sequence[str], gone: int) -> Iterator[Finding]:
     """Compares the members that one master's manifest lists with the members of all masters."""
     others, absent = set(etcd.initial_cluster) - set(names), set(names) - set(etcd.initial_cluster)
-    if not etcd.lists_all:
-        absent = {etcd.member} & absent
-    if names.count(etcd.member) > 1 or absent or (etcd.lists_all and len(others) != gone):
+    if names.count(etcd.member) > 1 or (etcd.lists_all and (absent or len(others) != gone)):
         listed = ", ".join(sorted(etcd.initial_cluster))
         what = f"its manifest lists the members {listed}; the masters are {', '.join(sorted(names))}"
         yield block("members", host, what + (f", and {gone} left out" if gone else ""), _ALL_MEMBERS)
-    elif etcd.initial_cluster[etcd.member] != etcd.peer_url:
+    elif etcd.initial_cluster.get(etcd.member) != etcd.peer_url:
         what = f"its peer URL is {etcd.peer_url}, but its manifest lists another one"
-        yield block("members", host, what, _ALL_MEMBERS)
+        if etcd.lists_all:
+            yield block("members", host, what, _ALL_MEMBERS)
+        else:  # etcd ignores the list once it has data
+            yield warn("old-members", host, what, "if it got a new address or name long ago, ignore this")
     elif not etcd.lists_all and len(others) > gone:
         what = f"its manifest lists {', '.join(sorted(others))}, which no master of the inventory runs"
         yield warn(

@@ -41,6 +41,10 @@ def data_volume(host: Host, view: MasterView, method: Method) -> Iterator[Findin
     strangers = [path for path in view.volume.members_on_disk if path != etcd.member_path]
     if strangers and etcd.member_path not in view.volume.members_on_disk:
         yield block("data-volume", host.name, f"etcd's data is in {strangers[0]}, not in {etcd.member_path}", remedy)
+    if view.volume.is_unused:
+        what = f"its member answers, but does not run on {etcd.member_path}: a restore would replace other data"
+        remedy = "correct `paths.data`; if etcd's next start does use this folder: --override data-unused"
+        yield block("data-unused", host.name, what, remedy, can_override=True)
     if view.volume.member_links:
         what = f"{view.volume.member_links[0]} is a symbolic link: its target cannot be kept"
         yield block("data-volume", host.name, what, "stop etcd, and replace the link by the files")

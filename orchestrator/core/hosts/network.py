@@ -52,19 +52,18 @@ def peer_addresses(host: Host, view: MasterView) -> tuple[str, ...]:
     """The addresses at which other masters may reach this one. More than one: nothing shows which it is.
 
     Behind a translating gateway the address that the laptop uses is not one of the host's own. Others of its own lead
-    nowhere: those of bridges for containers. So the first of these decides that the host has: the inventory's address
-    unless the member listens at another one, what the member's peer URL names, where the member listens, and the
-    network of the default route.
+    nowhere: those of bridges for containers. So the first of these decides that the host has: what the member's peer
+    URL names, the inventory's address unless the member listens at another one, where the member listens, and the
+    network of the default route. SSH may have a network of its own.
     """
     own = {address for address in view.machine.own_addresses if not is_loopback(address)}
     if is_loopback(host.address) or not own:
         return (host.address,)
     witnesses = [{host.address}]
     if etcd := view.member.config:
-        if etcd.address in own - {host.address}:
-            witnesses.clear()
-        peer = name_of(etcd.peer_url)
-        witnesses += [{peer, *view.machine.resolves.get(peer, ())}, {etcd.address}]
+        ssh = set() if etcd.address in own - {host.address} else {host.address}
+        peer = {name_of(etcd.peer_url), *view.machine.resolves.get(name_of(etcd.peer_url), ())}
+        witnesses = [peer & ssh, peer, ssh, {etcd.address}]
     found = next((own & named for named in (*witnesses, view.machine.routed_addresses) if own & named), own)
     return tuple(sorted(found, key=ipaddress.ip_address))
 

@@ -60,14 +60,13 @@ class LiveMember:
 
     ``api_servers`` are the addresses of API servers with a lease in it, ``clients`` those of open connections,
     ``learners`` the members without a vote, ``ids`` their ids: all by ``member_key``. With authentication it
-    ``wants_user``.
+    ``wants_user``. ``revision`` is 0 if it has not told it in time.
     """
 
     version: str
     cluster_id: str
     members: dict[str, tuple[str, ...]]
     revision: int
-    hash_kv: int
     has_quorum: bool
     answers_clients: bool = True
     kube_system_uid: str | None = None
@@ -146,6 +145,7 @@ class VolumeView:
     ``owner`` is of the live member folder, `UID:GID MODE LABEL`: mode in octal, the SELinux label or `?`.
     ``data_bytes`` is of the whole data volume, ``database_bytes`` of the member's database alone, 0 without one, and
     ``data_written_s`` when that was last written, in seconds since 1970. ``keeps_beside``: its parent is on that disk.
+    ``is_unused``: the member answers, but does not have this database open.
     """
 
     data_disk: Disk | None = None
@@ -155,6 +155,7 @@ class VolumeView:
     database_bytes: int = 0
     data_written_s: int = 0
     keeps_beside: bool = True
+    is_unused: bool = False
     owner: str = ""
     members_on_disk: tuple[str, ...] = ()
     data_entries: tuple[str, ...] = ()

@@ -14,6 +14,7 @@ OVERRIDABLE = (
     "client-ca",
     "clock",
     "corrupt-alarm",
+    "data-unused",
     "encryption-key",
     "etcd-servers",
     "join-refused",

@@ -93,10 +93,9 @@ def _apart_words(gone: Sequence[str], left: int) -> str:
 
 def lost(snapshot: SnapshotFacts, views: Mapping[str, MasterView]) -> tuple[str, ...]:
     """What the cluster loses: everything since the snapshot was taken."""
-    live = {name: view.member.live for name, view in views.items() if view.member.live}
-    if not live:
+    newest = max((view.member.revision for view in views.values()), default=0)
+    if not newest:
         return (f"everything written after revision {snapshot.revision}; no member answers, so the amount is unknown",)
-    newest = max(member.revision for member in live.values())
     newer = max(0, newest - snapshot.revision)
     if newer >= AUTO_REVISIONS // 2:  # no cluster writes so much between a backup and its restore
         text = f"everything written after revision {snapshot.revision}; the live cluster is at {newest}"

@@ -1,7 +1,8 @@
 {% include "host/lib/ask_peer.sh" %}
 # hashkv REVISION: the member's answer on its peer port with its hash at that revision; 0 is its newest
 hashkv() {
-    said=$(ask_peer /members/hashkv "{\"revision\":$1}")
+    said=$(fetch_s=25 && ask_peer /members/hashkv "{\"revision\":$1}") # the member reads all its data, up to 8 GiB
+    [ "$?" != 28 ] || return 0 # it is silent, and has not refused
     if [ -n "$said" ] || [ "$1" = 0 ]; then printf '%s' "$said"; else refusal "$1"; fi
 }
 # refusal REVISION: etcd 3.4 only hangs up if it has no hash at a revision. This says what later versions say then.

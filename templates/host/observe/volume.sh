@@ -48,7 +48,8 @@ version=$(ask_peer /version)
 printf %s "$version" | fact peer_version
 if [ -n "$version" ]; then
     ask_peer /members | fact peer_members
-    ask_peer /members/hashkv '{"revision":0}' | fact peer_hashkv
+    # A running etcd locks its database. If nobody locks this one, the member runs on other data.
+    [ ! -e "$member/snap/db" ] || ! flock -n "$member/snap/db" true || echo yes | fact database_unused
 fi
 # A member that has started without a quorum takes connections of clients and never answers. If its peer port is silent,
 # too, it has had its time.
@@ -58,15 +59,21 @@ serves=$([ -n "$version" ] || fetch_s=3; ask_client GET /version)
     certificate "$peer_cert" <"$peer_cert"
     [ "$peer_cert" = "$client_cert" ] || certificate "$client_cert" <"$client_cert"
 } 2>/dev/null | fact certificates_shown
+namespace=
 if [ -n "$serves" ]; then
     # Which Kubernetes this is: the Namespace holds no secret, and any member knows it.
-    ask_kube_system "$prefix" | fact kube_system
+    namespace=$(ask_kube_system "$prefix")
+    echo "$namespace" | fact kube_system
     # Who uses this etcd: each API server has a lease with its address, and every client an open connection.
     from=$(printf '%s/masterleases/' "$prefix" | base64 | tr -d '\n')
     to=$(printf '%s/masterleases0' "$prefix" | base64 | tr -d '\n')
     ask_client POST /v3/kv/range "{\"key\":\"$from\",\"range_end\":\"$to\",\"keys_only\":true,\"serializable\":true}" |
         fact api_leases
 fi
+case $namespace in
+*'"revision":'*) ;; # else only a hash tells the revision, and costs the member a second or more for each GB
+*) [ -z "$version" ] || ask_peer /members/hashkv '{"revision":0}' | fact peer_hashkv ;;
+esac
 port=${client_url##*:}
 grep -hE "^ *[0-9]+: [0-9A-F]+:$(printf %04X "${port%%/*}") [0-9A-F]+:[0-9A-F]+ 01 " /proc/net/tcp /proc/net/tcp6 2>/dev/null |
     while read -r _ _ remote _; do echo "${remote%:*}"; done | sort -u | fact client_connections

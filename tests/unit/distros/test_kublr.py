@@ -98,14 +98,12 @@ def test_its_volume_as_recorded() -> None:
     assert view.member.missing_certificates == ()
 
 
-@pytest.mark.parametrize(
-    ("folder", "revision", "hash_kv"), [("master", 560, 87903193), ("master-without-curl", 735, 1809915743)]
-)
-def test_what_its_member_answers(folder: str, revision: int, hash_kv: int) -> None:
+@pytest.mark.parametrize(("folder", "revision"), [("master", 560), ("master-without-curl", 735)])
+def test_what_its_member_answers(folder: str, revision: int) -> None:
     live = KUBLR.read_volume(read(), recorded(folder)).member.live
     assert live is not None
     assert (live.version, live.cluster_id, live.has_quorum) == ("3.5.1", "ce830170935672c0", True)
-    assert (live.revision, live.hash_kv) == (revision, hash_kv)
+    assert live.revision == revision
     assert live.members == {name: (url,) for name, url in PEERS.items()}
 
 
@@ -119,7 +117,12 @@ def test_a_member_without_quorum() -> None:
     assert not live.has_quorum
 
 
-@pytest.mark.parametrize("silent", ["peer_members", "peer_version", "peer_hashkv"])
+def test_a_member_whose_hash_takes_too_long_is_alive() -> None:
+    live = KUBLR.read_volume(read(), recorded("master") | {"peer_hashkv": ""}).member.live
+    assert live and live.has_quorum
+
+
+@pytest.mark.parametrize("silent", ["peer_members", "peer_version"])
 def test_a_member_that_does_not_answer(silent: str) -> None:
     assert KUBLR.read_volume(read(), recorded("master") | {silent: ""}).member.live is None
 

@@ -12,6 +12,7 @@ from orchestrator.core.checks.members import members_fit
 from orchestrator.core.hosts.etcd_config import EtcdConfig
 from orchestrator.core.hosts.network import api_addresses, peer_address
 from orchestrator.distros.common import read_volume
+from orchestrator.distros.pod import Container
 from tests.unit.builders import altered, etcd_of, inventory, masters, plan
 from tests.unit.distros.test_systemd import fault, host, read, text, told
 
@@ -48,6 +49,25 @@ def test_a_port_for_http_on_all_addresses(url: str) -> None:
     assert (etcd.http_url, etcd.client_address) == ("https://etcd-a:2382", "127.0.0.1")
 
 
+@pytest.mark.parametrize("first", ["http://127.0.0.1:2379", "https://127.0.0.1:4001", "unix://etcd:0"])
+def test_a_member_is_asked_where_it_listens_for_its_own_url(first: str) -> None:
+    assert configured(f"listen-client-urls: {first},https://10.0.0.1:2379").client_address == "10.0.0.1"
+
+
+@pytest.mark.parametrize(
+    ("script", "forces"),
+    [
+        ("exec etcd --force-new-cluster\n", True),
+        ("exec etcd --force-new-cluster 1>>/var/log/etcd.log 2>&1", True),
+        ("export ETCD_FORCE_NEW_CLUSTER=true\nexec etcd", True),
+        ("if [ -e /again ]; then export ETCD_FORCE_NEW_CLUSTER=true; fi\nexec etcd", False),
+    ],
+)
+def test_a_script_that_forces_a_new_cluster(script: str, forces: bool) -> None:
+    container = Container("etcd", "etcd:3.5", ("sh", "-c", script), {}, {}, {}, frozenset())
+    assert (container.settings.get("force-new-cluster") == "true") is forces
+
+
 def test_red_hats_unit_starts_etcd_by_a_shell() -> None:
     script = r"GOMAXPROCS=$(nproc) /usr/bin/etcd --name=\"${ETCD_NAME}\" --data-dir=\"${ETCD_DATA_DIR}\""
     unit = told("/bin/bash", "-c", script, environment='as 1 "ETCD_NAME=master-1"')
@@ -82,6 +102,13 @@ def test_ssh_has_a_network_of_its_own(bound: str, asked: tuple[str, ...]) -> Non
     view = replace(view, machine=replace(view.machine, own_addresses=own))
     assert peer_address(managed, view) == "10.40.0.11"
     assert api_addresses(managed, view) == asked
+
+
+def test_a_peer_name_that_leads_to_the_cluster_network_stays() -> None:
+    """etcd listens everywhere, and its port may be closed in the network of SSH."""
+    managed = host().model_copy(update={"address": "192.168.1.5"})
+    view = altered(masters()["master-1"], own_addresses=frozenset(("192.168.1.5", "10.20.0.11")))
+    assert peer_address(managed, view) == "10.20.0.11"
 
 
 def test_a_balancer_may_keep_the_api_servers_port_on_loopback() -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shutil
 from pathlib import Path
 
 from orchestrator.core.plans.master import masters_of
@@ -30,6 +31,20 @@ def test_a_live_member_tells_the_uid_of_kube_system(host: FakeHost, tmp_path: Pa
     assert (before.kube_system_uid, after.kube_system_uid, elsewhere.kube_system_uid) == (None, UID, None)
 
 
+def test_the_look_costs_a_member_no_hash_and_sees_which_data_it_runs_on(host: FakeHost, tmp_path: Path) -> None:
+    (member,) = snapshots.members("etcd0")
+    with snapshots.running(member, tmp_path / "data"):
+        snapshots.put(member, "/registry/pods/a", b"x")
+        shutil.copytree(tmp_path / "data/member/snap", tmp_path / "stale/member/snap")
+        used, stale = (
+            host.facts("observe/volume.sh", **volume_values(it, it / "member", member.peer_url, member.client_url))
+            for it in (tmp_path / "data", tmp_path / "stale")
+        )
+    live = parse_live(used)
+    assert live and (live.revision, "peer_hashkv" in used) == (2, False)
+    assert ("database_unused" in used, "database_unused" in stale) == (False, True)
+
+
 def test_a_member_that_wants_a_user_is_told(host: FakeHost, tmp_path: Path) -> None:
     """Its snapshot is for etcd's own users alone: the run must not wait for one."""
     (member,) = snapshots.members("etcd0")
@@ -44,7 +59,7 @@ def test_a_member_that_wants_a_user_is_told(host: FakeHost, tmp_path: Path) -> N
                 "observe/volume.sh", **volume_values(tmp_path / "data", tmp_path, member.peer_url, member.client_url)
             )
         )
-    assert live and live.wants_user and live.has_quorum
+    assert live and live.wants_user and live.has_quorum and live.revision
     views = {name: builders.altered(view, live=live) for name, view in builders.masters().items()}
     masters = masters_of(builders.inventory(), views, builders.RUN)
     phase = safeguard_phase(masters, KUBLR)

@@ -286,7 +286,7 @@ def test_manifests_with_different_lists_or_tokens() -> None:
 
 def live(**members: str) -> LiveMember:
     urls: dict[str, tuple[str, ...]] = {name: (url,) for name, url in members.items()}
-    return LiveMember("3.5.21", "cdf818194e3a8c32", urls, revision=50_000, hash_kv=1, has_quorum=False)
+    return LiveMember("3.5.21", "cdf818194e3a8c32", urls, revision=50_000, has_quorum=False)
 
 
 def test_a_running_member_that_is_no_master() -> None:
@@ -313,7 +313,7 @@ def test_a_lost_member_without_a_host_is_named() -> None:
 def test_a_member_that_never_started_has_no_name() -> None:
     """It is known by its peer URL: that of a master, or of nobody."""
     for url, told in ((THREE["etcd2"], 0), ("https://x:2380", 1)):
-        members = LiveMember("3.5.21", "c", {url: (url,)} | live(**TWO).members, 5, 1, has_quorum=False)
+        members = LiveMember("3.5.21", "c", {url: (url,)} | live(**TWO).members, 5, has_quorum=False)
         found = findings(changed(live=members))
         assert [it.name for it in found] == ["unknown-member"] * told
         assert all("https://x:2380 (never started)" in it.what for it in found)
@@ -503,7 +503,7 @@ def test_a_list_of_those_that_were_members_when_it_joined() -> None:
     assert etcd is not None
     without_itself = {"etcd0": "https://etcd0.kublr.local:2380"}
     views["master-2"] = altered(views["master-2"], config=replace(etcd, initial_cluster=without_itself))
-    assert [host for host, _ in said(findings(views), "members")] == ["master-2"]
+    assert [(it.name, it.host, it.severity) for it in findings(views)] == [("old-members", "master-2", Severity.WARN)]
 
 
 # --- Members that come and go ---------------------------------------------------------------------------
@@ -541,6 +541,17 @@ def test_manifests_that_list_members_that_left_long_ago() -> None:
         snapshot_facts(), masters_of(inventory(), ROLLED, "20261122t031007z-5f1c"), "20261122t031007z-5f1c"
     )
     assert set(restored.initial_cluster) == {"cp4", "cp5", "cp6"}
+
+
+def test_a_manifest_that_lists_its_own_old_address() -> None:
+    view = ROLLED[FIRST]
+    moved = altered(view, config=replace(etcd_of(view), peer_url="https://moved:2380"))
+    assert {it.severity for it in without_snapshot(ROLLED | {FIRST: moved})} == {Severity.WARN}
+
+
+def test_a_member_that_runs_on_other_data_blocks() -> None:
+    (finding,) = findings(changed(is_unused=True))
+    assert (finding.name, finding.severity, finding.can_override) == ("data-unused", Severity.BLOCK, True)
 
 
 def test_the_master_that_joined_last_can_be_left_out() -> None:

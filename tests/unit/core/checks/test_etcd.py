@@ -89,7 +89,7 @@ def test_answer_of_a_member_counts_before_its_program_and_image() -> None:
     assert view.member.version == "3.5.2"
     view = altered(view, installed="3.5.9")
     assert view.member.version == "3.5.9"
-    view = altered(view, live=LiveMember("3.5.21", "cdf8", {}, revision=1, hash_kv=1, has_quorum=False))
+    view = altered(view, live=LiveMember("3.5.21", "cdf8", {}, revision=1, has_quorum=False))
     assert view.member.version == "3.5.21"
 
 
@@ -168,7 +168,7 @@ def test_learner_that_becomes_a_voter_is_named() -> None:
     members: dict[str, tuple[str, ...]] = {
         f"etcd{number}": (f"https://etcd{number}.kublr.local:2380",) for number in range(3)
     }
-    live = LiveMember("3.7.3", "cdf8", members, 1, 1, has_quorum=True, learners=frozenset(("etcd1",)))
+    live = LiveMember("3.7.3", "cdf8", members, 1, has_quorum=True, learners=frozenset(("etcd1",)))
     findings = found(written("3.5.0"), views | {SECOND: altered(views[SECOND], live=live)})
     assert [(it.name, it.host, it.severity) for it in findings] == [("learner", SECOND, Severity.WARN)]
 

@@ -420,7 +420,7 @@ def test_no_old_data_is_started_beside_one_left_out_that_has_come_back(
 ) -> None:
     """It may have rejoined the restored cluster, whose id may be the old one: its member would spoil the old data."""
     assert take_back(without(undone(*steps), "master-2", members_on_disk=(), live=None))
-    live = LiveMember("3.5.1", "beef", {}, 1, 1, has_quorum=True)
+    live = LiveMember("3.5.1", "beef", {}, 1, has_quorum=True)
     for seen in ({"live": live}, {"live": None, "members_on_disk": (f"{DATA}/member",)}):
         with pytest.raises(RefusedError, match="master-2 was left out, but has etcd data again"):
             take_back(without(undone(*steps), "master-2", **seen))
@@ -429,7 +429,7 @@ def test_no_old_data_is_started_beside_one_left_out_that_has_come_back(
 def test_a_run_is_not_finished_before_the_one_left_out_is_a_member_again() -> None:
     made = undone(*STARTED, quorum=True, released=True, paths=((KEPT, 1),))
     assert finish.finish(without(made, "master-2"))
-    for live in (None, LiveMember("3.5.1", "beef", {}, 1, 1, has_quorum=True)):
+    for live in (None, LiveMember("3.5.1", "beef", {}, 1, has_quorum=True)):
         with pytest.raises(RefusedError, match="master-2 was left out, and has not rejoined the restored cluster"):
             finish.finish(without(made, "master-2", live=live))
 
