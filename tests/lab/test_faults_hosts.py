@@ -270,7 +270,8 @@ def test_cut_off_from_its_peers(scene: Scene) -> None:
 def small_disk(lab: Lab, host: str, path: str, mib: int) -> Iterator[None]:
     """Mount a small separate disk on that folder, with the folder's content."""
     stop, start = "systemctl stop kublr kublr-kubelet docker.socket docker", "systemctl start kublr"
-    mount = f"mkdir -p {path} /mnt/small && mount -t tmpfs -o size={mib}m tmpfs /mnt/small && cp -a {path}/. /mnt/small"
+    mount = f"mkdir -p -m 700 {path} /mnt/small && mount -t tmpfs -o size={mib}m,mode=700 tmpfs /mnt/small"
+    mount += f" && cp -a {path}/. /mnt/small"
     lab.exec(host, ["sh", "-c", f"{stop}; {mount} && mount --move /mnt/small {path} || mount --bind /mnt/small {path}"])
     lab.exec(host, ["sh", "-c", start])
     lab.wait_healthy()
