@@ -21,7 +21,7 @@ from orchestrator.core.report.rehearsal import rehearsal_json
 from orchestrator.core.report.run_report import End, Report, make_report, read_report
 from orchestrator.core.runs.markers import number
 from orchestrator.core.runs.status import is_released
-from orchestrator.core.runs.timeline import in_time
+from orchestrator.core.runs.timeline import merged
 from orchestrator.core.snapshots.rehearsal import Rehearsal
 
 FILES = {"report.html": HTML, "report.md": MARKDOWN}
@@ -50,9 +50,7 @@ async def make_again(cluster: Cluster, run: str | None) -> tuple[Report, Path]:
     folder = run_folder(plan.inventory.cluster, plan.run)
     known = _known(folder, state)
     if known is None:
-        journal = [event for event in read_journal(folder) if "at_utc" in event]
-        ours = {event.get("attempt") for event in journal}
-        events = in_time((*journal, *(event for event in state.events if event["attempt"] not in ours)))
+        events = merged(read_journal(folder), state.events)
         now_utc, now_s = cluster.clock.now_utc(), cluster.clock.time()
         known = make_report(
             plan,

@@ -31,7 +31,7 @@ from orchestrator.core.proof.evidence import Evidence
 from orchestrator.core.proof.served import Served, judge_served
 from orchestrator.core.report.run_report import End
 from orchestrator.core.runs.result import Result
-from orchestrator.core.runs.timeline import Event, outage
+from orchestrator.core.runs.timeline import Event, merged, outage
 from orchestrator.core.text import rate_of
 from orchestrator.core.timeouts import FAREWELL_S, SERVED_WAIT_S
 from orchestrator.engine.coordinator import Coordinator
@@ -115,7 +115,7 @@ async def _run_attempt(
         late=cluster.late,
         stop=cluster.stop,
     )
-    _count_earlier_outage(coordinator, tuple(read_journal(journal.folder)), past)
+    _count_earlier_outage(coordinator, merged(read_journal(journal.folder), past))
     try:
         return await _attempt(cluster, coordinator, journal, began)
     finally:
@@ -125,11 +125,9 @@ async def _run_attempt(
         sources.close()
 
 
-def _count_earlier_outage(coordinator: Coordinator, *histories: Sequence[Event]) -> None:
-    """Let the outage begin when an earlier attempt stopped the first service: by this laptop's journal, or else by the
-    markers on the hosts."""
-    known = next(filter(None, (outage(coordinator.plan, events) for events in histories)), None)
-    if known:
+def _count_earlier_outage(coordinator: Coordinator, events: Sequence[Event]) -> None:
+    """Let the outage begin when an earlier attempt stopped the first service."""
+    if known := outage(coordinator.plan, events):
         ahead_s, result = coordinator.clock.time() - coordinator.clock.monotonic(), coordinator.result
         result.stopped_at_s, result.paused_s = known.began_s - ahead_s, known.paused_s
         result.up_at_s = None if known.ended_s is None else known.ended_s - ahead_s
