@@ -5,8 +5,8 @@ refuse_unless_held
 mkdir -p -m 700 "$aside" && sync "${aside%/*}" || exit 1
 for file; do
     for older in "$manifests".kr-*/"$file"; do
-        exists "$older" && ! exists "$manifests/$file" && ! exists "$aside/$file" && mv "$older" "$aside/$file" &&
-            rmdir "${older%/*}" 2>/dev/null
+        ! exists "$manifests/$file" || is_copy "$older" "$manifests/$file" || continue
+        exists "$older" && ! exists "$aside/$file" && mv "$older" "$aside/$file" && rmdir "${older%/*}" 2>/dev/null
     done
 done
 move "$manifests" "$aside" "$@"

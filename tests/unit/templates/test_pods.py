@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from pathlib import Path
 
+import pytest
+
 from tests.unit.templates.host import RUN, Ended, FakeHost
 
 FILES = ("kube-apiserver.yaml", "etcd.yaml")
@@ -59,6 +61,17 @@ def test_newer_manifest_is_not_overwritten(host: FakeHost) -> None:
     assert move(host, "back", *FILES).returncode == 3
     assert (manifests / "etcd.yaml").read_text() == "somebody else's\n"
     assert (aside / "etcd.yaml").read_text() == "etcd.yaml\n"
+
+
+@pytest.mark.parametrize("run", ["this", "abandoned"])
+def test_manifest_that_was_copied_but_not_deleted_is_moved_again(host: FakeHost, run: str) -> None:
+    _, aside = folders(host)
+    host.hold()
+    left = aside if run == "this" else host.root / "manifests.kr-20261121t020202z-0000"
+    left.mkdir()
+    (left / "etcd.yaml").write_text("etcd.yaml\n")
+    assert move(host, "out", *FILES).returncode == 0
+    assert list(host.root.glob("manifests*/etcd.yaml")) == [aside / "etcd.yaml"]
 
 
 def test_manifests_moved_by_abandoned_run_are_taken_over(host: FakeHost) -> None:
