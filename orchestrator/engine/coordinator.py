@@ -111,7 +111,8 @@ class Coordinator:
         for host in {step.host for phase in self.plan.phases for step in phase.steps} & self.remotes.keys():
             self.remotes[host].get_ready()
         await self._late.record()
-        await self._phases(missed_phases(self.plan, records, self.late))
+        missed = missed_phases(self.plan, records)
+        await self._phases(phase for phase in missed if without_late(phase, self._late.hosts).steps)
         self.result.etcd_down_at_s = None  # the others' etcd has stopped in an earlier attempt
         await self._phases(self.plan.phases[next_phase(self.plan, records) :])
         self._late.refuse_end()
@@ -134,7 +135,7 @@ class Coordinator:
     # --- phases ---------------------------------------------------------------------------------------
 
     async def _phases(self, phases: Iterable[Phase]) -> None:
-        for phase in tuple(phases):
+        for phase in phases:
             if self._runner.time_has_passed:
                 await self._late.after_pause(phase)
             await self._phase(without_late(phase, self._late.hosts))

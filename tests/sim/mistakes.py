@@ -448,7 +448,7 @@ def go_on_without_a_master_that_is_not_held(patch: Patch) -> None:
 
 
 def start_a_late_master_without_the_phases_that_it_has_missed(patch: Patch) -> None:
-    patch.setattr(coordinator, "missed_phases", lambda plan, records, unasked: ())
+    patch.setattr(coordinator, "missed_phases", lambda plan, records: ())
 
 
 def call_a_run_complete_without_its_late_master(patch: Patch) -> None:

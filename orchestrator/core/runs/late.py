@@ -74,17 +74,17 @@ def next_phase(plan: Plan, records: Records) -> int:
     return index
 
 
-def missed_phases(plan: Plan, records: Records, unasked: Collection[str] = ()) -> Iterator[Phase]:
+def missed_phases(plan: Plan, records: Records) -> Iterator[Phase]:
     """The phases before the next one that late masters have not finished, with their steps and looks alone.
 
     A late master's own markers say how far it has come: they decide nothing about another host. One that does not
     answer may have missed all.
     """
-    reached = {host: open_phase(plan, records.get(host, ())) for host in late_masters(plan, records) - set(unasked)}
+    reached = {host: open_phase(plan, records.get(host, ())) for host in late_masters(plan, records)}
     for index, phase in enumerate(plan.phases[: next_phase(plan, records)]):
         behind = {host for host, last in reached.items() if last <= index}
         if behind and phase.by_quorum:
-            yield without_late(phase, set(plan.masters) - behind)
+            yield without_late(phase, set(plan.masters) - behind).model_copy(update={"note": ""})
 
 
 def first_by_quorum(plan: Plan) -> int:

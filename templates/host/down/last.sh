@@ -19,8 +19,14 @@ leads() {
 }
 leads || exit 0
 connected="^ *[0-9]+: [0-9A-F]+:$(printf '%04X' "$port") [0-9A-F]+:[0-9A-F]+ 01 " # at any address of this host
+peers() {
+    grep -hE "$connected" /proc/net/tcp /proc/net/tcp6 2>/dev/null |
+        while read -r _ _ remote _; do echo "${remote%:*}"; done | sort -u | wc -l
+}
+late=0 # masters that the run goes on without: nobody stops them
+for marker in "$STATE/$RUN"/steps/attempt.late.*; do [ ! -e "$marker" ] || late=$((late + 1)); done
 left=$((5 * seconds))
-while [ "$left" -gt 0 ] && grep -qhE "$connected" /proc/net/tcp /proc/net/tcp6 2>/dev/null; do
+while [ "$left" -gt 0 ] && [ "$(peers)" -gt "$late" ]; do
     left=$((left - 1))
     sleep 0.2
     [ "$((left % 5))" != 0 ] || leads || break

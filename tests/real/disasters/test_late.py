@@ -42,15 +42,19 @@ def _restore_without_the_last(scene: Scene, laptop: Laptop) -> bool:
         assert "may still show the old data" in ended.err
         assert f"on every master but {late}" in laptop.run("status", "-i", real.inventory).out
         assert [scene.texts(host.name) for host in real.hosts.masters[:-1]] == [scene.known] * 2
-        _only_shows_old_data(scene, late)
+        _shows_old_data_at_most(scene, late)
     return goes_on
 
 
-def _only_shows_old_data(scene: Scene, late: str) -> None:
+def _shows_old_data_at_most(scene: Scene, late: str) -> None:
     real = scene.real
     assert not real.ready(late)
-    cached = real.kubectl("get", f"--raw=/api/v1/namespaces/{NAMESPACE}/configmaps?resourceVersion=0", host=late)
-    assert {it["metadata"]["name"] for it in json.loads(cached)["items"]} == scene.later.keys()
+    try:
+        cached = real.kubectl("get", f"--raw=/api/v1/namespaces/{NAMESPACE}/configmaps?resourceVersion=0", host=late)
+    except LabError as error:  # Kubernetes 1.34 refuses once its cache has lost the watch
+        assert "storage is (re)initializing" in str(error)
+    else:
+        assert {it["metadata"]["name"] for it in json.loads(cached)["items"]} == scene.later.keys()
     with pytest.raises(LabError):
         real.kubectl("delete", f"--raw=/api/v1/namespaces/{NAMESPACE}/configmaps/known-20", host=late)
 

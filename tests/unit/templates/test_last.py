@@ -90,6 +90,13 @@ def test_a_leader_without_a_quorum_does_not_wait_for_a_frozen_member(host: FakeH
     assert len(host.calls) < MOST_SLEEPS, "it did not wait in vain"
 
 
+def test_a_leader_does_not_wait_for_a_late_master(host: FakeHost, members: Running) -> None:
+    (leader,) = (member for member in members if leads(member))
+    count_sleeps(host)
+    host.steps("attempt.late.master-3").mkdir(parents=True)  # all peers come from one address here
+    assert (last(host, leader).returncode, host.calls) == (0, [])
+
+
 def test_no_member_at_all(host: FakeHost) -> None:
     (nobody,) = snapshots.members("a")
     assert last(host, nobody).returncode == 0

@@ -57,7 +57,6 @@ def test_a_late_master_that_does_not_answer_is_not_shown_as_stopped() -> None:
     late = records("master-1", "master-2")
     del late["master-3"]
     assert phase_states(PLAN, late)[NAMES.index(PhaseName.STOP)].hosts[State.LEFT] == ("master-3",)
-    assert list(missed_phases(PLAN, late, {"master-3"})) == []
 
 
 def test_a_master_stays_late_if_one_of_those_that_know_it_is_silent() -> None:
