@@ -28,6 +28,7 @@ from tests.lab.laptop import Laptop
 
 PAGE = REPOSITORY / "docs" / "evidence" / "bench-earlier.md"
 NOW = "this checkout"
+PROGRAM = (sys.executable, "-m", "orchestrator")  # the installed command names a module that may have moved
 PLANS, RESTORES, GOAL = 9, 3, 1.02
 _PAGE = """# Against an earlier commit
 
@@ -65,7 +66,7 @@ def measure(lab: Lab, commit: str, folder: Path) -> dict[str, tuple[int, dict[st
     given = ("--snapshot", lab.backup(MASTERS[0].name, folder / "backup.db"), "--override", "quorum-healthy")
     masters = masters_only(lab, yaml.safe_load(lab.inventory.read_text()))
     laptops = {
-        name: Laptop(folder / f"home-{number}", lab.folder / "sudo-password", {"PYTHONPATH": str(code)})
+        name: Laptop(folder / f"home-{number}", lab.folder / "sudo-password", {"PYTHONPATH": str(code)}, PROGRAM)
         for number, (name, code) in enumerate(((commit, checked_out(commit, folder / "code")), (NOW, REPOSITORY)))
     }
 
