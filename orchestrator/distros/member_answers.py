@@ -57,9 +57,10 @@ def parse_live(facts: dict[str, str]) -> LiveMember | None:
 
 def _revision(facts: dict[str, str]) -> int:
     """Read the revision from whichever answer has it; 0 if none has."""
-    for name, parse in (("kube_system", parse_range), ("peer_hashkv", parse_hash_kv)):
-        with suppress(AnswerError):
-            return parse(parse_http(facts.get(name, "")).body).revision
+    with suppress(AnswerError):
+        return parse_range(parse_http(facts.get("kube_system", "")).body).revision
+    with suppress(AnswerError):
+        return parse_hash_kv(parse_http(facts.get("peer_hashkv", "")).body).revision
     return 0
 
 
