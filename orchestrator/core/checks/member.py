@@ -30,6 +30,8 @@ def check_join(views: Mapping[str, MasterView], host: str, *, aided: bool) -> tu
         return (block("quorum-missing", "", "the other masters belong to different clusters", _RESTORE),)
     if not others:
         return (block("quorum-missing", "", "no other member answers with a quorum", _RESTORE),)
+    if not any(live.revision for live in others):  # the new member must reach it
+        return (block("quorum-missing", "", "no other member has told its revision in time", "try again"),)
     voters = _voters_without(views[host], others[0])
     if 2 * len(others) <= voters:
         what = f"{len(others)} of {count(voters, 'member')} healthy without it, which is not a quorum"

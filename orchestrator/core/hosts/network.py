@@ -52,9 +52,9 @@ def peer_addresses(host: Host, view: MasterView) -> tuple[str, ...]:
     """The addresses at which other masters may reach this one. More than one: nothing shows which it is.
 
     Behind a translating gateway the address that the laptop uses is not one of the host's own. Others of its own lead
-    nowhere: those of bridges for containers. So the first of these decides that the host has: what the member's peer
-    URL names, the inventory's address unless the member listens at another one, where the member listens, and the
-    network of the default route. SSH may have a network of its own.
+    nowhere: those of bridges for containers. SSH may have a network of its own. So the first of these decides that
+    the host has: the inventory's address if the member listens or is named there, what the member's peer URL names, the
+    inventory's address unless the member listens elsewhere, where it listens, and the network of the default route.
     """
     own = {address for address in view.machine.own_addresses if not is_loopback(address)}
     if is_loopback(host.address) or not own:
@@ -63,7 +63,7 @@ def peer_addresses(host: Host, view: MasterView) -> tuple[str, ...]:
     if etcd := view.member.config:
         ssh = set() if etcd.address in own - {host.address} else {host.address}
         peer = {name_of(etcd.peer_url), *view.machine.resolves.get(name_of(etcd.peer_url), ())}
-        witnesses = [peer & ssh, peer, ssh, {etcd.address}]
+        witnesses = [ssh & {etcd.address, *peer}, peer, ssh, {etcd.address}]
     found = next((own & named for named in (*witnesses, view.machine.routed_addresses) if own & named), own)
     return tuple(sorted(found, key=ipaddress.ip_address))
 

@@ -109,6 +109,8 @@ def test_a_peer_name_that_leads_to_the_cluster_network_stays() -> None:
     managed = host().model_copy(update={"address": "192.168.1.5"})
     view = altered(masters()["master-1"], own_addresses=frozenset(("192.168.1.5", "10.20.0.11")))
     assert peer_address(managed, view) == "10.20.0.11"
+    bound = altered(view, config=replace(etcd_of(view), address="192.168.1.5"))
+    assert peer_address(managed, bound) == "192.168.1.5", "nothing listens where the name leads on this host"
 
 
 def test_a_balancer_may_keep_the_api_servers_port_on_loopback() -> None:

@@ -98,6 +98,16 @@ def test_another_dead_voter_blocks_before_the_member_is_removed() -> None:
     assert "restore it on all masters" in check_join(seen, FAILED, aided=True)[-1].remedy
 
 
+def test_a_member_cannot_catch_up_with_a_revision_that_nobody_has_told() -> None:
+    seen = {
+        name: altered(view, live=view.member.live and replace(view.member.live, revision=0))
+        for name, view in listing("etcd0", "etcd1", "etcd2").items()
+    }
+    assert [it.what for it in check_join(seen, FAILED, aided=False)] == [
+        "no other member has told its revision in time"
+    ]
+
+
 def test_member_that_is_added_already_is_not_blocked_by_a_dead_voter() -> None:
     seen = listing("etcd0", "etcd2", "etcd4")
     url = etcd_of(seen[FAILED]).peer_url
