@@ -44,7 +44,8 @@ workers, and the snapshot 20 MB. The laptop and all hosts share one machine:
 {ratios}
 ```
 
-*Plan* is the whole command. *Outage* is each program's own figure for an aided restore.
+*Plan* is the whole command. *Outage* is each program's own figure for an aided restore. That of
+e244001 ends with the members' proof; today's goes on until every API server is ready.
 """
 
 
