@@ -27,7 +27,7 @@ from orchestrator.core.plans.agreed import (
     likely_plan,
     open_runs,
 )
-from orchestrator.core.runs.late import is_far_enough, with_late_advice
+from orchestrator.core.runs.late import allows_late_now, with_late_advice
 from orchestrator.core.runs.markers import number, parse_acts, parse_attempts, parse_hold, parse_run
 from orchestrator.core.runs.timeline import Event, in_time, marker_events
 from orchestrator.core.text import listed
@@ -108,7 +108,7 @@ async def know_run(cluster: Cluster, run: str | None) -> Known:
         cluster.refuse_silent_masters()
     except UnreachableError as error:
         silent = {host.name for host in cluster.inventory.stopped} - cluster.remotes.keys()
-        raise with_late_advice(error, plan, silent if is_far_enough(plan, state.records) else ()) from None
+        raise with_late_advice(error, plan, silent if allows_late_now(plan, state.records) else ()) from None
     return Known(cluster, state, plan, is_ours)
 
 

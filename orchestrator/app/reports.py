@@ -21,7 +21,7 @@ from orchestrator.core.report.rehearsal import rehearsal_json
 from orchestrator.core.report.run_report import End, Report, make_report, read_report
 from orchestrator.core.runs.markers import number
 from orchestrator.core.runs.status import is_released
-from orchestrator.core.runs.timeline import merged
+from orchestrator.core.runs.timeline import all_attempts
 from orchestrator.core.snapshots.rehearsal import Rehearsal
 
 FILES = {"report.html": HTML, "report.md": MARKDOWN}
@@ -50,7 +50,7 @@ async def make_again(cluster: Cluster, run: str | None) -> tuple[Report, Path]:
     folder = run_folder(plan.inventory.cluster, plan.run)
     known = _known(folder, state)
     if known is None:
-        events = merged(read_journal(folder), state.events)
+        events = all_attempts(read_journal(folder), state.events)
         now_utc, now_s = cluster.clock.now_utc(), cluster.clock.time()
         known = make_report(
             plan,

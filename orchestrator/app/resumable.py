@@ -8,7 +8,7 @@ from orchestrator.app.history import RunState
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.model.step_name import PhaseName, phase_of
 from orchestrator.core.plans.leave_out import refuse_minority
-from orchestrator.core.runs.late import is_far_enough, may_go_on_without
+from orchestrator.core.runs.late import allows_late_now, may_go_on_without
 from orchestrator.core.runs.status import forgotten
 from orchestrator.core.text import listed
 from orchestrator.errors import HaltedError, LockedError, RefusedError, ours
@@ -43,10 +43,11 @@ def refuse_too_few(plan: Plan, state: RunState) -> None:
 
 def refuse_too_early(plan: Plan, state: RunState, late: Collection[str]) -> None:
     """Raises RefusedError if the run cannot go on without these masters for now."""
-    if late and not (may_go_on_without(plan, late) and is_far_enough(plan, state.records)):
+    if late and not (may_go_on_without(plan, late) and allows_late_now(plan, state.records)):
         raise RefusedError(
-            f"run {state.run} cannot go on without {listed(sorted(late))} for now: only a manual restore can, once it "
-            "is far enough, and if the others are a quorum; a master that is lost for good is left out with --without",
+            f"run {state.run} cannot go on without {listed(sorted(late))} for now: that needs a manual restore and a "
+            "quorum of other masters, and may be possible only from phase start on; "
+            "for a master that is lost for good, use --without",
             ours("status", state.run),
         )
 

@@ -31,7 +31,7 @@ from orchestrator.core.proof.evidence import Evidence
 from orchestrator.core.proof.served import Served, judge_served
 from orchestrator.core.report.run_report import End
 from orchestrator.core.runs.result import Result
-from orchestrator.core.runs.timeline import Event, merged, outage
+from orchestrator.core.runs.timeline import Event, all_attempts, outage
 from orchestrator.core.text import rate_of
 from orchestrator.core.timeouts import FAREWELL_S, SERVED_WAIT_S
 from orchestrator.engine.coordinator import Coordinator
@@ -115,7 +115,7 @@ async def _run_attempt(
         late=cluster.late,
         stop=cluster.stop,
     )
-    _count_earlier_outage(coordinator, merged(read_journal(journal.folder), past))
+    _count_earlier_outage(coordinator, all_attempts(read_journal(journal.folder), past))
     try:
         return await _attempt(cluster, coordinator, journal, began)
     finally:

@@ -67,7 +67,7 @@ async def _show(
     from orchestrator.app import past
     from orchestrator.app.identity import run_folder
     from orchestrator.core.report.outlook import outlook
-    from orchestrator.core.runs.timeline import merged, outage
+    from orchestrator.core.runs.timeline import all_attempts, outage
 
     known = await past.find_with_plan(cluster, run)
     if known is None:
@@ -76,7 +76,7 @@ async def _show(
     state, made = known
     silent = tuple(sorted(cluster.opened.keys() - cluster.remotes.keys()))
     events = tuple(read_journal(run_folder(made.inventory.cluster, state.run)))
-    lasts = outage(made, merged(events, state.events))
+    lasts = outage(made, all_attempts(events, state.events))
     found = outlook(made, state.records, state.claims, state.undone_by, lasts, cluster.clock.time())
     if as_json:
         from orchestrator.core.report.json_output import status_json

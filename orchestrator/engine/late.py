@@ -10,7 +10,15 @@ from typing import Any, TypeVar
 from orchestrator.core.inventory.declared import LateMaster
 from orchestrator.core.model.outcome import Command, Ended
 from orchestrator.core.model.plan import Phase, Plan, Step
-from orchestrator.core.runs.late import balancer_advice, can_wait, marker_of, may_go_on, may_go_on_without, options_for
+from orchestrator.core.runs.late import (
+    balancer_advice,
+    can_wait,
+    marker_of,
+    may_go_on,
+    may_go_on_without,
+    options_for,
+    without_options,
+)
 from orchestrator.core.runs.progress import resume
 from orchestrator.core.runs.result import StepEnd
 from orchestrator.core.text import listed
@@ -148,6 +156,5 @@ class Late:
         if self.hosts:
             names = listed(sorted(self.hosts))
             text = f"{names} is not started yet: the others serve without it; resume the run when it is ready"
-            # The late master may have the plan from before these were left out.
-            gone = [word for host in self.plan.inventory.left_out for word in ("--without", host.name)]
-            raise HaltedError(text, resume(self.plan.run, *gone))
+            # The late master may have an older plan, which leaves nobody out.
+            raise HaltedError(text, resume(self.plan.run, *without_options(self.plan)))

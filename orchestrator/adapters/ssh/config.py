@@ -45,7 +45,7 @@ def read_config(
     login = getpass.getuser(), user or (), address, port or ()
     settings = cast(_Config, _Config.load(None, files, False, False, False, *login))
     if SSHClientConfig.has_match_final(settings):  # ssh_config(5), Match: a second pass adds what is still unset
-        # Not the list of a system's crypto policy: the kind of key that the operator knows must be asked for first.
+        # Skip HostKeyAlgorithms there: a system's crypto policy would put other kinds before the known host key.
         settings._options.setdefault("HostKeyAlgorithms", ())
         settings = cast(_Config, _Config.load(settings, files, False, False, True, *login))
     settings.drop_unusable()

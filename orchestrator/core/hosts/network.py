@@ -52,9 +52,14 @@ def peer_addresses(host: Host, view: MasterView) -> tuple[str, ...]:
     """The addresses at which other masters may reach this one. More than one: nothing shows which it is.
 
     Behind a translating gateway the address that the laptop uses is not one of the host's own. Others of its own lead
-    nowhere: those of bridges for containers. SSH may have a network of its own. So the first of these decides that
-    the host has: the inventory's address if the member listens or is named there, what the member's peer URL names, the
-    inventory's address unless the member listens elsewhere, where it listens, and the network of the default route.
+    nowhere: those of bridges for containers. SSH may have a network of its own. The first of these that the host has
+    decides:
+
+    1. The inventory's address, if the member listens there or its peer URL leads there.
+    2. Where its peer URL leads.
+    3. The inventory's address, unless the member listens at another one.
+    4. Where the member listens.
+    5. An address in the network of the default route.
     """
     own = {address for address in view.machine.own_addresses if not is_loopback(address)}
     if is_loopback(host.address) or not own:

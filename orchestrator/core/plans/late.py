@@ -30,7 +30,7 @@ _STOPPING = (PhaseName.STOP, PhaseName.DOWN, PhaseName.KEEP, PhaseName.COMMIT)
 _CONTROLLERS = (Part.CONTROLLER_MANAGER, Part.SCHEDULER)
 
 
-def by_quorum(
+def mark_by_quorum(
     phases: Sequence[Phase], inventory: Inventory, masters: Sequence[Master], *, bumps: bool
 ) -> tuple[Phase, ...]:
     """The phases of a manual restore, with a mark on each that a quorum may go through without a late master.

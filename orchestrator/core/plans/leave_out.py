@@ -17,7 +17,7 @@ from orchestrator.core.model.plan import Judge, Pause, Phase, Plan, PlanKind, Pr
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.plans.summary import never_start
 from orchestrator.core.plans.volumes import with_masters
-from orchestrator.core.runs.late import ask_others
+from orchestrator.core.runs.late import ask_others, without_options
 from orchestrator.errors import RefusedError, ours
 
 
@@ -43,11 +43,10 @@ def refuse_minority(plan: Plan, way_back: str) -> None:
     of members is made: it is staged, or in the manifests. ``way_back`` is the command that undoes the run."""
     left, members = len(plan.masters), len(plan.members)
     if 2 * left <= members:
-        gone = [word for host in plan.inventory.left_out for word in ("--without", host.name)]
         raise RefusedError(
             f"{left} of {members} members would remain, which is not a quorum; undo the run, and restore without "
             "the lost masters: the manual strategy needs only one master",
-            ours(way_back, plan.run, *gone),
+            ours(way_back, plan.run, *without_options(plan)),
         )
 
 

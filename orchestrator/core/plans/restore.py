@@ -15,7 +15,7 @@ from orchestrator.core.model.call import Exec, Script
 from orchestrator.core.model.plan import Judge, Look, Phase, Probe, Step, StrategyName, ToolFile
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.plans.aided import Aided
-from orchestrator.core.plans.late import by_quorum
+from orchestrator.core.plans.late import mark_by_quorum
 from orchestrator.core.plans.manual import Manual
 from orchestrator.core.plans.master import ApiHost, Master, api_hosts_of, masters_of
 from orchestrator.core.plans.resolve import resolve_phase
@@ -89,7 +89,7 @@ class Restore:
         expected = self.strategy.expected
         if not expected.cluster_id:  # the vendor's agent may keep the old one
             return phases
-        return by_quorum(
+        return mark_by_quorum(
             phases, self.inventory, self.masters, bumps=expected.revision > self.strategy.snapshot.revision
         )
 

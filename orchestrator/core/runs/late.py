@@ -97,7 +97,7 @@ def can_wait(step: Step) -> bool:
     return step.name != StepName.STOP_HOLD
 
 
-def is_far_enough(plan: Plan, records: Records) -> bool:
+def allows_late_now(plan: Plan, records: Records) -> bool:
     """Whether the run has come so far that a master can be late. Nothing is stopped before all masters are held."""
     everyone = [record for its in records.values() for record in its]
     names = filter(None, (step_name(record.step) for record in everyone))
@@ -118,6 +118,11 @@ def may_go_on_without(plan: Plan, late: Collection[str]) -> bool:
 def options_for(late: Collection[str]) -> list[str]:
     """The options with which `resume` goes on without these masters."""
     return [word for host in sorted(late) for word in ("--late", host)]
+
+
+def without_options(plan: Plan) -> list[str]:
+    """The options with which a command leaves out the same masters as this plan."""
+    return [word for host in plan.inventory.left_out for word in ("--without", host.name)]
 
 
 def with_late_advice(error: OrchestratorError, plan: Plan, late: Collection[str]) -> OrchestratorError:

@@ -81,7 +81,7 @@ def in_time(events: Iterable[Event]) -> tuple[Event, ...]:
     return tuple(sorted(events, key=lambda it: (seconds_of(it) or 0, it.get("kind") == "step-ended")))
 
 
-def merged(journal: Iterable[Event], markers: Iterable[Event]) -> tuple[Event, ...]:
+def all_attempts(journal: Iterable[Event], markers: Iterable[Event]) -> tuple[Event, ...]:
     """This laptop's journal, and what the hosts' markers tell of the attempts of other laptops."""
     whole = [event for event in journal if "at_utc" in event]
     ours = {event.get("attempt") for event in whole}

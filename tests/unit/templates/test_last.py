@@ -53,6 +53,20 @@ def count_sleeps(host: FakeHost) -> None:
     host.program("sleep", 'exec /bin/sleep "$@"')
 
 
+@contextlib.contextmanager
+def leader_waiting(host: FakeHost, members: Running) -> Iterator[tuple[threading.Thread, list[Member]]]:
+    """Run the script on the leader. Yields its thread and the followers; afterwards it must end well, and in time."""
+    (leader,) = (member for member in members if leads(member))
+    count_sleeps(host)
+    ended: list[Ended] = []
+    waiting = threading.Thread(target=lambda: ended.append(last(host, leader)))
+    waiting.start()
+    yield waiting, [member for member in members if member is not leader]
+    waiting.join()
+    assert ended[0].returncode == 0
+    assert len(host.calls) < MOST_SLEEPS, "it did not wait in vain"
+
+
 def test_a_follower_does_not_wait(host: FakeHost, members: Running) -> None:
     count_sleeps(host)
     assert [last(host, member).returncode for member in members if not leads(member)] == [0, 0]
@@ -60,34 +74,20 @@ def test_a_follower_does_not_wait(host: FakeHost, members: Running) -> None:
 
 
 def test_a_leader_waits_until_the_others_are_gone(host: FakeHost, members: Running) -> None:
-    (leader,) = (member for member in members if leads(member))
-    count_sleeps(host)
-    ended: list[Ended] = []
-    waiting = threading.Thread(target=lambda: ended.append(last(host, leader)))
-    waiting.start()
-    followers = [member for member in members if member is not leader]
-    members[followers[0]].close()
-    waiting.join(1)
-    assert waiting.is_alive(), "one is connected still"
-    members[followers[1]].close()
-    waiting.join()
-    assert ended[0].returncode == 0
-    assert len(host.calls) < MOST_SLEEPS, "it did not wait in vain"
+    with leader_waiting(host, members) as (waiting, followers):
+        members[followers[0]].close()
+        waiting.join(1)
+        assert waiting.is_alive(), "one is connected still"
+        members[followers[1]].close()
 
 
 def test_a_leader_without_a_quorum_does_not_wait_for_a_frozen_member(host: FakeHost, members: Running) -> None:
     (leader,) = (member for member in members if leads(member))
-    count_sleeps(host)
-    with socket.create_connection((leader.peer_address, leader.peer_port)):  # as a frozen member leaves it
-        ended: list[Ended] = []
-        waiting = threading.Thread(target=lambda: ended.append(last(host, leader)))
-        waiting.start()
+    frozen = socket.create_connection((leader.peer_address, leader.peer_port))  # as a frozen member leaves it
+    with frozen, leader_waiting(host, members) as (waiting, followers):
         waiting.join(1)
-        for follower in members.keys() - {leader}:
+        for follower in followers:
             members[follower].close()
-        waiting.join()
-    assert ended[0].returncode == 0
-    assert len(host.calls) < MOST_SLEEPS, "it did not wait in vain"
 
 
 def test_a_leader_does_not_wait_for_a_late_master(host: FakeHost, members: Running) -> None:

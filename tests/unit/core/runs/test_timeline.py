@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from orchestrator.core.model.outcome import ActRecord, ActState
-from orchestrator.core.runs.timeline import Event, Outage, in_time, marker_events, merged, outage, spans
+from orchestrator.core.runs.timeline import Event, Outage, all_attempts, in_time, marker_events, outage, spans
 from tests.unit import builders
 
 PLAN = builders.plan()
@@ -40,7 +40,7 @@ def test_the_outage_of_a_resumed_run_begins_in_its_first_attempt() -> None:
 
 def test_the_outage_begins_in_an_attempt_of_another_laptop() -> None:
     markers = [event for event in TWO_ATTEMPTS if "step" in event]
-    assert outage(PLAN, merged(TWO_ATTEMPTS[5:], markers)) == Outage(BEGIN + 10, BEGIN + 120)
+    assert outage(PLAN, all_attempts(TWO_ATTEMPTS[5:], markers)) == Outage(BEGIN + 10, BEGIN + 120)
 
 
 def test_an_outage_that_goes_on() -> None:
