@@ -32,6 +32,7 @@ SPREAD = {
     "options": ("--snapshot", "backup.db"),
     "flags": ("--volumes-done",),
     "gone": ("--without", "m2", "--without", "m3"),
+    "without_options(plan)": ("--without", "m3"),
     "secret": ("--identity", "key.txt"),
     "extra": ("--override", "clock", "--without", "m3", "--strategy", "manual", "--etcdutl", "etcdutl"),
     "command.split()": ("orchestrator", "plan"),
