@@ -64,9 +64,9 @@ class Cluster:
         return replace(self, revision=now.revision, hash_kv=now.hash)
 
 
-def seed_cluster(lab: Lab) -> Cluster:
-    """Return the lab with much data, and a backup of it that is already on every master."""
-    lab.seed(make_snapshot(SNAPSHOTS, keys=KEYS, value_bytes=VALUE_BYTES))
+def seed_cluster(lab: Lab, data: Path | None = None) -> Cluster:
+    """Return the lab with that snapshot's data, or with much data, and a backup of it that is on every master."""
+    lab.seed(data or make_snapshot(SNAPSHOTS, keys=KEYS, value_bytes=VALUE_BYTES))
     snapshot = lab.backup(MASTERS[0].name, lab.folder / "backup.db")
     each(MASTERS, lambda host: run(["docker", "cp", str(snapshot), f"{lab.container(host.name)}:{STAGED}"]))
     revision = int(status(snapshot)["revision"])

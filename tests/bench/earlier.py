@@ -5,7 +5,6 @@ Both programs take turns on the same lab, with a snapshot of 20 MB. LAB and LAB_
 
 from __future__ import annotations
 
-import json
 import os
 import statistics
 import sys
@@ -15,21 +14,19 @@ from collections.abc import Callable, Mapping
 from datetime import UTC, datetime
 from pathlib import Path
 
-import yaml
-
-from tests.bench.cluster import masters_only
+from tests.bench.cluster import seed_cluster
 from tests.bench.figures import load, machine
+from tests.bench.observer import observing
 from tests.bench.turns import play_by_turns
 from tests.lab.commands import LabError, run
 from tests.lab.conftest import small_snapshot
-from tests.lab.hosts import MASTERS
 from tests.lab.lab import REPOSITORY, Lab
 from tests.lab.laptop import Laptop
 
 PAGE = REPOSITORY / "docs" / "evidence" / "bench-earlier.md"
 NOW = "this checkout"
 PROGRAM = (sys.executable, "-m", "orchestrator")  # the installed command names a module that may have moved
-PLANS, RESTORES, GOAL = 9, 3, 1.02
+PLANS, RESTORES, GOAL = 9, 5, 1.02
 _PAGE = """# Against an earlier commit
 
 `make bench-earlier COMMIT={commit}` wrote this page on {date}. The lab has three masters and two
@@ -44,8 +41,8 @@ workers, and the snapshot 20 MB. The laptop and all hosts share one machine:
 {ratios}
 ```
 
-*Plan* is the whole command. *Outage* is each program's own figure for an aided restore. That of
-e244001 ends with the members' proof; today's goes on until every API server is ready.
+*Plan* is the whole command. *Outage* is that of an aided restore, seen from outside: from the stop
+of the first agent until the last member shows the snapshot's HashKV.
 """
 
 
@@ -63,28 +60,28 @@ def medians(laptops: Mapping[str, Laptop], play: Callable[[Laptop], float], roun
 
 def measure(lab: Lab, commit: str, folder: Path) -> dict[str, tuple[int, dict[str, float]]]:
     """Return the rounds, and the median seconds of both programs, by figure. Raises LabError if a command fails."""
-    lab.seed(small_snapshot())
-    given = ("--snapshot", lab.backup(MASTERS[0].name, folder / "backup.db"), "--override", "quorum-healthy")
-    masters = masters_only(lab, yaml.safe_load(lab.inventory.read_text()))
+    cluster = seed_cluster(lab, small_snapshot())
+    given = ("--snapshot", cluster.snapshot, "--override", "quorum-healthy")
     laptops = {
         name: Laptop(folder / f"home-{number}", lab.folder / "sudo-password", {"PYTHONPATH": str(code)}, PROGRAM)
         for number, (name, code) in enumerate(((commit, checked_out(commit, folder / "code")), (NOW, REPOSITORY)))
     }
 
-    def printed(laptop: Laptop, *arguments: str | Path) -> str:
+    def succeed(laptop: Laptop, *arguments: str | Path) -> None:
         ended = laptop.run(*arguments, *given, "--quiet")
         if ended.code != 0:
             raise LabError(str(ended))
-        return ended.out
 
     def plan(laptop: Laptop) -> float:
         began_s = time.monotonic()
-        printed(laptop, "plan", "-i", lab.inventory)
+        succeed(laptop, "plan", "-i", lab.inventory)
         return time.monotonic() - began_s
 
     def outage(laptop: Laptop) -> float:
-        lab.reset()
-        return float(json.loads(printed(laptop, "restore", "-i", masters, "--confirm", "lab", "--json"))["outage_s"])
+        cluster.reset()
+        with observing(cluster) as observer:
+            succeed(laptop, "restore", "-i", cluster.inventory, "--confirm", "lab")
+        return observer.seen().outage_s
 
     return {"plan": (PLANS, medians(laptops, plan, PLANS)), "outage": (RESTORES, medians(laptops, outage, RESTORES))}
 
