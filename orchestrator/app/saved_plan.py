@@ -12,7 +12,6 @@ from orchestrator.app.refusals import refuse_blocked, refuse_claimed
 from orchestrator.core.checks.bump import why_stale
 from orchestrator.core.model.plan import MasterFacts, Plan
 from orchestrator.core.plans.summary import facts_of
-from orchestrator.core.report.runbook import runbook
 from orchestrator.errors import NotConfirmedError, UsageError, ours, program
 from orchestrator.etcd.frozen import canonical_json
 
@@ -66,6 +65,8 @@ def write_plan(plan: Plan, path: Path) -> None:
 
 def write_runbook(plan: Plan, path: Path) -> None:
     """Saves the plan as a page of commands to type, readable by its owner only. Raises UsageError."""
+    from orchestrator.core.report.runbook import runbook  # loads Jinja, which nothing else of `plan` needs
+
     _write(path, runbook(plan, read_templates(), path.name), "runbook")
 
 
