@@ -35,12 +35,8 @@ IS_KEPT = {f"{ITS_FOLDER}/kept": "a list\n"}
 ARMED = {"data/restore.db": "new"}
 SCHEDULED = {f"{ITS_FOLDER}/steps/commit.schedule/1-x/started": "1 2 3 4\n"}
 ASIDE = {f"data/restore.db.kr-{UNDONE}": "earlier"}
-UNSCHEDULE: Given = {
-    "data": "ROOT/data",
-    "undone": UNDONE,
-    "schedules": f"ROOT/{ITS_FOLDER}/steps/commit.schedule",
-}
 PUTBACK: Given = {"member": "ROOT/data/member", "kept": f"ROOT/{ITS_KEPT}", "undone": UNDONE}
+UNSCHEDULE: Given = PUTBACK | {"data": "ROOT/data", "schedules": f"ROOT/{ITS_FOLDER}/steps/commit.schedule"}
 SWAP: Given = PUTBACK | {"data": "ROOT/data", "aside": f"ROOT/{KEPT}"}
 STAGED = {
     f"{ITS_FOLDER}/snapshot.db": "new",
@@ -50,7 +46,7 @@ STAGED = {
 RETURNED: Given = {"state": "ROOT/state", "run": RUN, "data": "ROOT/data", "member": "ROOT/data/member"}
 IS_BACK = {f"{FOLDER}/returned": "a list\n"}
 UNCHANGED: Given = {"state": "ROOT/state", "run": UNDONE, "kept": f"ROOT/{ITS_KEPT}"}
-UNTOUCHED: Given = {"data": "ROOT/data", "kept": f"ROOT/{ITS_KEPT}"}
+UNTOUCHED: Given = PUTBACK | {"state": "ROOT/state", "data": "ROOT/data"}
 UNSTARTED: Given = {"run": UNDONE, "starts": f"ROOT/{ITS_FOLDER}/steps/start."}
 ITS_CLAIM = PLAN | THEIRS | {f"{ITS_FOLDER}/attempt": "3-x\n"}
 

@@ -1,6 +1,8 @@
 # Puts the old data that run UNDONE has set aside back, before anything was started on its copy, and removes the copy.
 # values: member kept undone
 {% include "host/lib/act.sh" %}
+{% include "host/lib/old_data.sh" %}
+finds_old_data "$STATE" || exit 3
 copy=$kept.copy
 [ -e "$kept" ] || exec rm -rf "$kept.part" "$copy"
 refuse_unless_held "$undone"

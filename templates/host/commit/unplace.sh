@@ -2,6 +2,8 @@
 # values: member kept undone staged [wal] [kept_wal] [staged_wal]
 {% include "host/lib/act.sh" %}
 {% include "host/lib/intact.sh" %}
+{% include "host/lib/old_data.sh" %}
+finds_old_data "$STATE" || exit 3
 list=$STATE/$undone/kept
 [ -e "$list" ] || [ -e "$kept" ] || [ -e "$kept.empty" ] || exit 0
 refuse_unless_held "$undone"

@@ -208,6 +208,20 @@ def test_files_are_known_where_find_is_busyboxs(host: FakeHost, snapshot: Path) 
     assert tree(host.member) == before
 
 
+def test_the_old_data_comes_back_only_once_its_disk_is_mounted(host: FakeHost, snapshot: Path) -> None:
+    way, data = Way(host, snapshot), host.member.parent
+    host.write_member()
+    before = tree(host.member)
+    way.done()
+    moved = {folder: folder.rename(f"{folder}.unmounted") for folder in (data, way.kept)}
+    assert "is its disk mounted?" in way.unplace().stdout
+    assert not way.is_unplaced()
+    for folder, unmounted in moved.items():
+        unmounted.rename(folder)
+    assert way.unplace().returncode == 0 and way.is_unplaced()
+    assert tree(host.member) == before
+
+
 def test_a_master_without_old_data_has_none_again(host: FakeHost, snapshot: Path) -> None:
     way = Way(host, snapshot)
     host.member.mkdir()

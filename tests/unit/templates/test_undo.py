@@ -46,8 +46,17 @@ def swap(back: FakeHost, host: FakeHost) -> int:
 
 
 def unschedule(back: FakeHost, host: FakeHost) -> Ended:
-    schedules = host.steps("commit.schedule")
-    return back.act("commit/unschedule.sh", data=host.root / "data", undone=host.run, schedules=schedules)
+    return back.act(
+        "commit/unschedule.sh", **places(host), data=host.root / "data", schedules=host.steps("commit.schedule")
+    )
+
+
+def places(host: FakeHost) -> dict[str, object]:
+    return {"member": host.member, "kept": host.root / f"data.kr-{host.run}", "undone": host.run}
+
+
+def is_untouched(back: FakeHost, host: FakeHost) -> Ended:
+    return back.look("commit/is_untouched.sh", **places(host), state=host.state, data=host.root / "data")
 
 
 def is_unstarted(back: FakeHost, host: FakeHost) -> Ended:
@@ -133,13 +142,13 @@ def test_only_the_runs_own_restore_is_unscheduled(host: FakeHost, back: FakeHost
     (data / "restore.db").write_text("whose?")
     assert unschedule(back, host).returncode == 3
     assert (data / "restore.db").exists()
-    assert back.look("commit/is_untouched.sh", data=data, kept=aside(host)).returncode == 1
+    assert is_untouched(back, host).returncode == 1
     step = host.folder / "steps/commit.schedule/1-a1b2"
     step.mkdir(parents=True)
     (step / "started").write_text("")
     assert unschedule(back, host).returncode == 0
     assert (data / f"restore.db.kr-{host.run}").read_text() == "whose?"
-    assert back.look("commit/is_untouched.sh", data=data, kept=aside(host)).returncode == 0
+    assert is_untouched(back, host).returncode == 0
 
 
 def test_a_start_is_seen(host: FakeHost, back: FakeHost) -> None:
@@ -174,16 +183,22 @@ def test_the_old_data_itself_comes_back(host: FakeHost, back: FakeHost, died_aft
     assert tree(host.member) == old
     assert (host.member / "snap/db").stat().st_ino == inode
     assert sorted(host.root.glob("data.kr-*")) == []
-    assert back.look("commit/is_untouched.sh", data=host.root / "data", kept=path).returncode == 0
+    assert is_untouched(back, host).returncode == 0
+
+
+def test_nothing_counts_as_put_back_while_the_disk_is_not_mounted(host: FakeHost, back: FakeHost) -> None:
+    path = kept(host)
+    for folder in (path, host.member):
+        shutil.rmtree(folder)
+    refused = (unschedule(back, host), back.act("commit/putback.sh", **places(host)), is_untouched(back, host))
+    assert [(it.returncode, "is its disk mounted?" in it.stdout) for it in refused] == [(3, True), (3, True), (1, True)]
 
 
 def test_nothing_is_put_back_on_a_host_that_is_not_held(host: FakeHost, back: FakeHost) -> None:
     path = kept(host)
     back.hold(OTHER_RUN)
     before = tree(host.root / "data")
-    assert (
-        back.look("commit/is_untouched.sh", data=host.root / "data", kept=path).stdout == f"the old data is in {path}\n"
-    )
+    assert is_untouched(back, host).stdout == f"the old data is in {path}\n"
     assert back.act("commit/putback.sh", member=host.member, kept=path, undone=host.run).returncode == 3
     assert tree(host.root / "data") == before
     assert path.exists()

@@ -56,11 +56,10 @@ def _unschedule_steps(undone: Undone, master: Master) -> Iterable[Step]:
     if undone.plan.strategy == "manual":
         yield unplace_step(undone, master)
         return
-    data, member, run = master.etcd.data, master.etcd.member_path, undone.plan.run
-    title = "rename the run's restore.db, if there is one"
-    values = {"data": data, "undone": run, "schedules": folder_of(master, run, StepName.COMMIT_SCHEDULE)}
-    yield script_step(StepName.COMMIT_UNSCHEDULE, master, title, values, rerunnable=True)
-    values = {"member": member, "kept": undone.before(master).kept, "undone": run}
+    run, title = undone.plan.run, "rename the run's restore.db, if there is one"
+    values = {"member": master.etcd.member_path, "kept": undone.before(master).kept, "undone": run}
+    scheduled = {"data": master.etcd.data, "schedules": folder_of(master, run, StepName.COMMIT_SCHEDULE)}
+    yield script_step(StepName.COMMIT_UNSCHEDULE, master, title, values | scheduled, rerunnable=True)
     yield script_step(StepName.COMMIT_PUTBACK, master, PUT_BACK, values, rerunnable=True)
 
 

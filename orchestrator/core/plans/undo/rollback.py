@@ -51,7 +51,7 @@ def _refuse_lost(undone: Undone) -> None:
         if not undone.old_data(master):
             raise RefusedError(
                 f"{master.name}: the old data of run {undone.plan.run} is missing from {undone.before(master).kept}; "
-                "put it back there, or restore a snapshot"
+                "mount its disk, put it back there, or restore a snapshot"
             )
     if undone.without_data and len(undone.with_data) <= (len(undone.masters) + len(undone.inventory.left_out)) // 2:
         empty = [master.name for master in undone.without_data]

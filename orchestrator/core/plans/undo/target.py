@@ -82,10 +82,13 @@ class Undone:
         left = self.left[master.name]
         if not self.is_behind(master):
             return left.kept
-        is_aside = self.before(master).kept in dict(left.paths)  # the step was cut off
+        before, paths = self.before(master), dict(left.paths)
+        is_aside = before.kept in paths  # the step was cut off
         if is_aside or master.etcd.member_path in master.view.volume.members_on_disk:
             return "whole"
-        return "" if any(fact.cluster_id for fact in self.plan.facts if fact.host == master.name) else "none"
+        has_answered = any(fact.cluster_id for fact in self.plan.facts if fact.host == master.name)
+        is_mounted = before.staged in paths
+        return "none" if is_mounted and not has_answered else ""
 
     def is_behind(self, master: Master) -> bool:
         """Whether the run went on without this master before its old data was kept."""
@@ -153,12 +156,12 @@ class Undone:
 
     def untouched(self, master: Master) -> Script:
         kept = self.before(master).kept
+        values = {"state": master.state, "undone": self.plan.run, "member": master.etcd.member_path, "kept": kept}
         if self.plan.strategy == "manual":
-            values = {"state": master.state, "undone": self.plan.run, "member": master.etcd.member_path, "kept": kept}
             question = "the old data is in its place, and nothing that the run restored"
             return look("commit/is_unplaced.sh", values, question)
         question = "the old data is in its place, and nothing is scheduled for the next start"
-        return look("commit/is_untouched.sh", {"data": master.etcd.data, "kept": kept}, question)
+        return look("commit/is_untouched.sh", values | {"data": master.etcd.data}, question)
 
     def unchanged(self, master: Master) -> Script:
         before = self.before(master)
