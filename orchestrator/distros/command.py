@@ -13,7 +13,7 @@ SHELLS = frozenset(("sh", "ash", "bash", "dash"))
 _STARTERS = frozenset(("busybox", "env", "exec", "go-runner", "hyperkube", "nice", "tini", "dumb-init"))
 _BEGINS = frozenset((";", "&", "&&", "|", "||", "(", "{", "then", "do", "else", "exec"))
 """After these words a shell expects a program."""
-_BRANCHES = frozenset(("if", "case", "&&", "||"))
+_BRANCHES = frozenset(("if", "case", "||"))
 _ALONE = frozenset(("-d", "--detach", "-i", "--interactive", "-t", "--tty", "-it", "--rm", "--init", "--privileged"))
 """Options of `docker run` without a value."""
 _PLAIN = re.compile(r"""(?:GOMAXPROCS=\$\(nproc\) +)?(?:exec +)?(/[\w/.,:=@%+"' \[\]-]*)""")
@@ -65,7 +65,9 @@ def script_of(words: Sequence[str]) -> tuple[str, ...]:
 
 def assigned(script: Sequence[str]) -> Iterator[tuple[str, str]]:
     """The variables that a script sets to plain text. None if it has branches: nobody knows which of them it takes."""
-    if _BRANCHES.isdisjoint(script):
+    commands = " ".join(script).replace("&& ;", "&&").strip("; ").split(" ; ")
+    may_skip = any("&&" in command for command in commands[:-1])  # in the last one, etcd is skipped, too
+    if _BRANCHES.isdisjoint(script) and not may_skip:
         pairs = (word.partition("=") for word in script)
         yield from ((name, value) for name, equals, value in pairs if equals and not {"$", "`"} & set(value))
 

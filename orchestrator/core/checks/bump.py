@@ -22,6 +22,9 @@ from orchestrator.etcd.snapshot import SnapshotFacts
 AUTO_REVISIONS = 1_000_000_000
 """What etcd's documentation recommends: more than any cluster writes between a backup and its restore."""
 
+REVISION_MAX = 10**15
+"""No cluster has written as much, whatever a host says. A bump past it would leave etcd's counter no room."""
+
 _BRING = "bring an etcdutl of 3.5.10, 3.6.0 or newer: --etcdutl FILE"
 
 
@@ -53,7 +56,8 @@ def why_stale(planned: Bump | None, inventory: Inventory, views: Mapping[str, Ma
 
 def seen_revision(views: Mapping[str, MasterView]) -> int:
     """The newest revision that clients are known to have seen: a live member's, or that of an earlier run's bump."""
-    return max((max(view.member.revision, view.markers.bumped_to) for view in views.values()), default=0)
+    told = (revision for view in views.values() for revision in (view.member.revision, view.markers.bumped_to))
+    return max((revision for revision in told if revision < REVISION_MAX), default=0)
 
 
 def bump(

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping, Sequence
 
 from orchestrator.core.hosts.etcd_config import EtcdConfig
-from orchestrator.core.hosts.network import name_of
+from orchestrator.core.hosts.network import is_address, name_of
 from orchestrator.core.hosts.view import LiveMember, MasterView, has_started
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.finding import Finding, block, warn
@@ -34,7 +34,9 @@ def members_fit(inventory: Inventory, views: Mapping[str, MasterView]) -> Iterat
         yield block("members", "", "the manifests of the masters list different peer URLs", _ALL_MEMBERS)
     if len({etcd.token for etcd in known.values() if etcd.lists_all}) > 1:  # a member that joins needs none
         yield block("members", "", "the manifests of the masters have different cluster tokens", _ALL_MEMBERS)
+    lives = [view.member.live for view in views.values() if view.member.live]
     for host, view in views.items():
+        yield from _old_address(view, known[host], lives) if host in known else ()
         if view.member.live:
             yield from _strangers(host, view.member.live, known.values(), inventory)
 
@@ -57,6 +59,17 @@ def _own_list(host: str, etcd: EtcdConfig, names: Sequence[str], gone: int) -> I
         yield warn(
             "old-members", host, what, "if it left the cluster long ago, ignore this; else add it to the inventory"
         )
+
+
+def _old_address(view: MasterView, etcd: EtcdConfig, lives: Sequence[LiveMember]) -> Iterator[Finding]:
+    """Blocks if a member advertises an address that its host no longer has. etcd ignores that setting once it has
+    data, but a restore makes it the member's peer URL. Behind a translating gateway the cluster lists the same."""
+    address, own = name_of(etcd.peer_url), view.machine.own_addresses
+    listed = {url for live in lives for url in live.members.get(etcd.member, ())}
+    listed = listed or {etcd.initial_cluster.get(etcd.member, etcd.peer_url)}
+    if is_address(address) and own and address not in own and etcd.peer_url not in listed:
+        what = f"it advertises {etcd.peer_url}, which is not this host; its peers know it as {min(listed)}"
+        yield block("members", view.host, what, "correct initial-advertise-peer-urls in its manifest or unit")
 
 
 def _strangers(host: str, live: LiveMember, known: Collection[EtcdConfig], inventory: Inventory) -> Iterator[Finding]:

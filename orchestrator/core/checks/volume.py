@@ -41,7 +41,9 @@ def data_volume(host: Host, view: MasterView, method: Method) -> Iterator[Findin
     strangers = [path for path in view.volume.members_on_disk if path != etcd.member_path]
     if strangers and etcd.member_path not in view.volume.members_on_disk:
         yield block("data-volume", host.name, f"etcd's data is in {strangers[0]}, not in {etcd.member_path}", remedy)
-    if view.volume.is_unused:
+    # If etcd's own settings name an empty folder, its data was deleted while it ran: its next start does use that one.
+    is_misnamed = host.paths.data and view.member.live and not view.volume.members_on_disk
+    if view.volume.is_unused or is_misnamed:
         what = f"its member answers, but does not run on {etcd.member_path}: a restore would replace other data"
         remedy = "correct `paths.data`; if etcd's next start does use this folder: --override data-unused"
         yield block("data-unused", host.name, what, remedy, can_override=True)

@@ -61,6 +61,8 @@ def test_a_member_is_asked_where_it_listens_for_its_own_url(first: str) -> None:
         ("exec etcd --force-new-cluster 1>>/var/log/etcd.log 2>&1", True),
         ("export ETCD_FORCE_NEW_CLUSTER=true\nexec etcd", True),
         ("if [ -e /again ]; then export ETCD_FORCE_NEW_CLUSTER=true; fi\nexec etcd", False),
+        ("mkdir -p /d && export ETCD_FORCE_NEW_CLUSTER=true &&\n exec etcd\n", True),
+        ("[ -e /again ] && export ETCD_FORCE_NEW_CLUSTER=true\nexec etcd", False),
     ],
 )
 def test_a_script_that_forces_a_new_cluster(script: str, forces: bool) -> None:

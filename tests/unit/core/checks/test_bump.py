@@ -113,6 +113,11 @@ def test_same_snapshot_restored_again_passes_live_revision(live: int, amount: in
     assert R + amount >= live + AUTO_REVISIONS // 2
 
 
+def test_no_host_uses_up_the_revisions_of_all() -> None:
+    views = at_revision(masters_with("3.5.16"), 2**63 - 2 * AUTO_REVISIONS)
+    assert bump_amount(with_policy("auto"), views, MANUAL, SNAPSHOT) == AUTO_REVISIONS
+
+
 def test_bump_of_earlier_run_counts_if_no_member_answers() -> None:
     """The snapshot was restored with a bump before; clients of that cluster are still there, its members are not."""
     views = {name: altered(view, bumped_to=R + AUTO_REVISIONS) for name, view in masters_with("3.5.16").items()}

@@ -549,6 +549,28 @@ def test_a_manifest_that_lists_its_own_old_address() -> None:
     assert {it.severity for it in without_snapshot(ROLLED | {FIRST: moved})} == {Severity.WARN}
 
 
+@pytest.mark.parametrize(
+    ("listed", "running", "blocks"),
+    [("10.20.0.11", "", True), ("10.9.9.9", "10.20.0.11", True), ("10.9.9.9", "10.9.9.9", False)],
+    ids=["its list is corrected", "the cluster knows better", "a translating gateway"],
+)
+def test_a_member_that_advertises_an_address_of_no_host(listed: str, running: str, blocks: bool) -> None:
+    cluster = {"cp4": f"https://{listed}:2380"}
+    etcd = replace(etcd_of(ROLLED[FIRST]), peer_url="https://10.9.9.9:2380", initial_cluster=cluster)
+    moved = altered(ROLLED[FIRST], config=etcd, live=live(cp4=f"https://{running}:2380") if running else None)
+    assert ("members" in {it.name for it in without_snapshot(ROLLED | {FIRST: moved})}) is blocks
+
+
+@pytest.mark.parametrize("is_named", [True, False])
+def test_a_member_that_answers_without_data_blocks_if_the_inventory_names_the_folder(is_named: bool) -> None:
+    cluster = inventory()
+    paths = cluster.hosts[0].paths.model_copy(update={"data": DATA if is_named else ""})
+    hosts = tuple(host.model_copy(update={"paths": paths}) for host in cluster.hosts)
+    views = changed(live=live(**THREE), members_on_disk=())
+    found = findings(views, cluster.model_copy(update={"hosts": hosts}))
+    assert [it.name for it in found] == ["data-unused"] * is_named
+
+
 def test_a_member_that_runs_on_other_data_blocks() -> None:
     (finding,) = findings(changed(is_unused=True))
     assert (finding.name, finding.severity, finding.can_override) == ("data-unused", Severity.BLOCK, True)
