@@ -50,6 +50,9 @@ LAST_S = 13
 5 s and two election timeouts (etcd 3.5, server/config/config.go, ReqTimeout); a leader that gave up then would wait
 twice."""
 
+LAST_WITH_LATE_S = 2
+"""The same if a master is late. The others have stopped by then; if it is frozen, the leader steps down after that."""
+
 STOPPED_DWELL_S = 2.0
 """Supervisors restart a stopped process after about a second; two quiet seconds on all hosts show that none does."""
 

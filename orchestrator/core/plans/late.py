@@ -62,9 +62,10 @@ def _are_self_contained(inventory: Inventory, masters: Sequence[Master]) -> bool
 
 def _is_self_contained(master: Master) -> bool:
     """Whether its API server is known to use only its member, and its controllers only its API server."""
-    view = master.view
-    return _are_here(view.api.etcd_servers, port_of(master.etcd.client_url), view) and all(
-        _are_here(_api_servers_of(part, view), view.api.port, view) for part in _CONTROLLERS
+    view, etcd = master.view, master.etcd
+    member_address = "" if is_loopback(etcd.client_address) else etcd.client_address
+    return _are_here(view.api.etcd_servers, member_address, port_of(etcd.client_url), view) and all(
+        _are_here(_api_servers_of(part, view), view.api.address, view.api.port, view) for part in _CONTROLLERS
     )
 
 
@@ -75,12 +76,13 @@ def _api_servers_of(part: Part, view: MasterView) -> Sequence[str]:
     return [url for path, url in view.needs.servers if path == flags.get("kubeconfig")]
 
 
-def _are_here(urls: Sequence[str], port: int, view: MasterView) -> bool:
-    """Whether there are URLs, and all lead to that port of this host. A proxy to other hosts has another port."""
+def _are_here(urls: Sequence[str], bound: str, port: int, view: MasterView) -> bool:
+    """Whether there are URLs, and all lead to the server at that port of this host. If it is ``bound`` to one address,
+    a proxy to other hosts may have the same port at another one."""
 
     def is_here(name: str) -> bool:
-        addresses = view.machine.resolves.get(name) or (name,)
-        return name == "localhost" or all(is_loopback(it) or it in view.machine.own_addresses for it in addresses)
+        addresses = ("127.0.0.1",) if name == "localhost" else view.machine.resolves.get(name) or (name,)
+        return all(it == bound if bound else is_loopback(it) or it in view.machine.own_addresses for it in addresses)
 
     try:
         return bool(urls) and all(is_here(name_of(url)) and port_of(url) == port for url in urls)

@@ -18,6 +18,7 @@ from orchestrator.core.model.plan import Order, Probe, Step
 from orchestrator.core.model.step_name import PhaseName, StepName, part_of
 from orchestrator.core.plans.master import ApiHost, Machine, Master
 from orchestrator.core.plans.steps import all_of, call_step, folder_of, joined, look, one, plain, script_step
+from orchestrator.core.runs.late import marker_of
 
 
 def units_of(distro: Distro, host: Host) -> tuple[str, ...]:
@@ -224,8 +225,14 @@ def start_member(start: Step, master: Master, admitted: Script | None) -> Iterab
 def leader_waits(master: Master) -> Step:
     """A step in which a leader waits until the others have stopped. Stopped with them, it would await a successor."""
     etcd = master.etcd
-    seconds = timeouts.LAST_S + 2 * etcd.election_ms // 1000
-    values = {"port": str(port_of(etcd.peer_url)), "seconds": str(seconds), **client_values(etcd)}
+    steps_down_s = 2 * etcd.election_ms // 1000
+    values = {
+        "port": str(port_of(etcd.peer_url)),
+        "seconds": str(timeouts.LAST_S + steps_down_s),
+        "late": marker_of(""),
+        "late_seconds": str(timeouts.LAST_WITH_LATE_S + steps_down_s),
+        **client_values(etcd),
+    }
     title = "if this member is the leader, let the others stop first"
     return script_step(StepName.DOWN_LAST, master, title, values, rerunnable=True)
 

@@ -7,7 +7,6 @@ missed, and then starts it.
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Collection, Iterator, Sequence
 
 from orchestrator.core.model.plan import Phase, Plan, Probe, Step
@@ -40,12 +39,16 @@ def late_masters(plan: Plan, records: Records) -> frozenset[str]:
 
 
 def _once_late(plan: Plan, records: Records) -> list[str]:
-    """Most of those that can know must say so: the masters that answer, and that were not late themselves."""
+    """Most of the other masters that answer must say so."""
     if not any(phase.by_quorum for phase in plan.phases):
         return []
-    told = Counter(name for its in records.values() for name in {record.step for record in its})
-    knowing = [host for host in plan.masters if host in records and not told[marker_of(host)]]
-    return [host for host in plan.masters if 2 * told[marker_of(host)] > len(knowing)]
+    markers = {host: {record.step for record in records[host]} for host in plan.masters if host in records}
+
+    def is_named(host: str) -> bool:
+        votes = [marker_of(host) in its for other, its in markers.items() if other != host]
+        return 2 * sum(votes) > len(votes)
+
+    return list(filter(is_named, plan.masters))
 
 
 def _is_started(plan: Plan, host: str, records: Records) -> bool:

@@ -11,6 +11,7 @@ from dataclasses import replace
 import pytest
 
 from orchestrator.core.hosts.network import port_of
+from orchestrator.core.runs.late import marker_of
 from tests import snapshots
 from tests.snapshots import Member
 from tests.unit.templates.host import Ended, FakeHost, client_values
@@ -45,7 +46,8 @@ def leads(member: Member) -> bool:
 
 
 def last(host: FakeHost, member: Member) -> Ended:
-    return host.act("down/last.sh", port=port_of(member.peer_url), seconds=15, **client_values(member.client_url))
+    limits = {"seconds": 15, "late": marker_of(""), "late_seconds": 1}
+    return host.act("down/last.sh", port=port_of(member.peer_url), **limits, **client_values(member.client_url))
 
 
 def count_sleeps(host: FakeHost) -> None:
@@ -90,11 +92,12 @@ def test_a_leader_without_a_quorum_does_not_wait_for_a_frozen_member(host: FakeH
             members[follower].close()
 
 
-def test_a_leader_does_not_wait_for_a_late_master(host: FakeHost, members: Running) -> None:
+def test_a_leader_waits_only_briefly_if_a_late_master_keeps_up_its_quorum(host: FakeHost, members: Running) -> None:
     (leader,) = (member for member in members if leads(member))
     count_sleeps(host)
-    host.steps("attempt.late.master-3").mkdir(parents=True)  # all peers come from one address here
-    assert (last(host, leader).returncode, host.calls) == (0, [])
+    host.steps(marker_of("master-3")).mkdir(parents=True)
+    assert last(host, leader).returncode == 0
+    assert len(host.calls) <= 5
 
 
 def test_no_member_at_all(host: FakeHost) -> None:

@@ -11,7 +11,12 @@ from orchestrator.core.hosts.etcd_tools import Tool, ToolPlace
 from orchestrator.core.hosts.view import MasterView
 from orchestrator.core.inventory.declared import Volumes
 from orchestrator.core.inventory.inventory import Inventory
+from orchestrator.core.model.outcome import ActRecord, ActState
 from orchestrator.core.model.plan import Phase
+from orchestrator.core.plans.master import masters_of
+from orchestrator.core.plans.undo.target import Left, Undone
+from orchestrator.core.runs.late import marker_of
+from orchestrator.distros import KUBLR
 from orchestrator.etcd.details import Bump
 from tests.sim.chance import with_late_master
 from tests.unit import builders
@@ -59,6 +64,20 @@ def test_controllers_that_may_reach_other_api_servers_must_end_first(url: str) -
     assert first(views | {"master-2": builders.self_contained(views["master-2"], api_server=url)}).name == "start"
 
 
+@pytest.mark.parametrize(("url", "phase"), [("https://10.20.0.12:6443", "stop"), ("https://localhost:6443", "start")])
+def test_a_balancer_may_have_the_port_of_the_api_server_at_another_address(url: str, phase: str) -> None:
+    views = masters(OWN)
+    view = builders.self_contained(views["master-2"], api_server=url)
+    assert first(views | {"master-2": builders.altered(view, address="10.20.0.12")}).name == phase
+
+
+@pytest.mark.parametrize(("url", "phase"), [("https://10.20.0.11:2379", "stop"), (OWN, "start")])
+def test_a_gateway_may_have_the_port_of_the_member_at_another_address(url: str, phase: str) -> None:
+    views = masters(url)
+    bound = replace(builders.etcd_of(views["master-1"]), client_address="10.20.0.11")
+    assert first(views | {"master-1": builders.altered(views["master-1"], config=bound)}).name == phase
+
+
 def test_without_a_bump_no_old_api_server_may_live_on() -> None:
     assert first(masters(OWN), bump=None).name == "start"
 
@@ -85,3 +104,15 @@ def test_the_plan_says_what_an_old_api_server_may_show() -> None:
     assert "load balancer" not in first(masters(OWN)).note
     note = first(masters(OWN), with_late_master(builders.inventory())).note
     assert "take it out of your load balancer: an old API server there may still show the old data" in note
+
+
+@pytest.mark.parametrize(("is_mounted", "old_data"), [(True, "none"), (False, "")])
+def test_a_late_master_had_no_data_only_if_its_disk_is_mounted(is_mounted: bool, old_data: str) -> None:
+    views, cluster = masters(OWN, quorum=False), builders.inventory()
+    plan = builders.plan(cluster, views, strategy="manual", bump=BUMP)
+    views["master-3"] = builders.altered(views["master-3"], members_on_disk=())
+    late = masters_of(cluster, views, builders.RUN)[-1]
+    records = {name: [ActRecord(marker_of(late.name), 1, ActState.ENDED, 0)] for name in ("master-1", "master-2")}
+    left = {late.name: Left(paths=((late.staged, 1),) if is_mounted else ())}
+    undone = Undone(plan, cluster, views, KUBLR, "20261122t040000z-aaaa", builders.LAPTOP, records, left)
+    assert undone.old_data(late) == old_data

@@ -82,6 +82,12 @@ def test_one_master_alone_does_not_make_another_late() -> None:
     assert list(forgotten(PLAN, told)) == ["master-3"]
 
 
+def test_one_master_alone_does_not_make_all_others_late() -> None:
+    told = records("master-1")
+    told["master-1"].append(ended(marker_of("master-2")))
+    assert late_masters(PLAN, told) == frozenset()
+
+
 def test_a_late_master_that_is_started_is_late_no_more() -> None:
     done = records("master-1", "master-2")
     done["master-3"] += [
