@@ -234,3 +234,18 @@ def test_proof_by_hand(changed: dict[str, str], said: str, tmp_path: Path) -> No
     proven = plan.phases[0].model_copy(update={"barrier": barrier.model_copy(update={"expect": expect})})
     folder = prepare(plan.model_copy(update={"phases": (proven,)}), "master-1")
     assert typed(folder, "./check", "stop")[1][0].startswith(f"master-1 stop: {said}")
+
+
+@pytest.mark.parametrize("shell", ["dash", "bash"])
+@pytest.mark.parametrize("way_out", ["E\0ND\n;; esac\n}", f"{END}\n{BEGIN}", "```\n```sh"])
+def test_words_of_one_master_run_on_no_host(tmp_path: Path, shell: str, way_out: str) -> None:
+    tool, words = (Tool(ToolPlace.HOST, "/usr/bin/etcdutl", "3.5.21"),), f"0:0 700 ?\n{way_out}\ntouch ran; exit\n"
+    views = {name: builders.altered(view, tools=tool, owner="0:0 700 ?") for name, view in builders.masters().items()}
+    views["master-3"] = builders.altered(views["master-3"], owner=words)
+    page = page_of(in_folder(builders.plan(views=views, strategy="manual"), tmp_path))
+    assert "touch ran" not in page
+    for host in ("master-1", "master-3"):
+        subprocess.run((shell, "-s", host), input=block_of(page), text=True, cwd=tmp_path, check=True)
+    assert not list(tmp_path.rglob("ran"))
+    (written,) = tmp_path.glob("master-3/*/by-hand/steps/stage.restore")
+    assert words in written.read_text()
