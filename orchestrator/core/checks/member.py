@@ -32,6 +32,9 @@ def check_join(views: Mapping[str, MasterView], host: str, *, aided: bool) -> tu
         return (block("quorum-missing", "", "no other member answers with a quorum", _RESTORE),)
     if not any(live.revision for live in others):  # the new member must reach it
         return (block("quorum-missing", "", "no other member has told its revision in time", "try again"),)
+    if mistaken := _mistaken_for(views, host, others[0]):
+        what = f"it has the name or the peer URL of {printable(mistaken)}, which the join would remove"
+        return (block("members", host, what, "give it its own name and peer URL in its manifest or unit"),)
     voters = _voters_without(views[host], others[0])
     if 2 * len(others) <= voters:
         what = f"{len(others)} of {count(voters, 'member')} healthy without it, which is not a quorum"
@@ -42,6 +45,14 @@ def check_join(views: Mapping[str, MasterView], host: str, *, aided: bool) -> tu
         what = f"its member is healthy: it answers at revision {own.revision} and has a quorum"
         return (block("member-healthy", host, what, "name the failed member", can_override=True), *in_the_way)
     return (*_refusals(host, views[host], others[0], aided=aided), *in_the_way)
+
+
+def _mistaken_for(views: Mapping[str, MasterView], host: str, live: LiveMember) -> str:
+    """Another member that has this master's name or peer URL: a healthy one, or a second one. Empty if none has."""
+    own, healthy = _names(views[host]), {name for it in carriers(views, host) for name in _names(views[it])}
+    meant = [(key, *urls) for key, urls in live.members.items() if has_started(key, urls) and own & {key, *urls}]
+    meant.sort(key=lambda names: names[0] in own)
+    return next((names[0] for names in meant if len(meant) > 1 or healthy.intersection(names)), "")
 
 
 def _in_the_way(views: Mapping[str, MasterView], host: str, *, aided: bool) -> Iterator[Finding]:

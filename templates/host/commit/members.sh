@@ -33,8 +33,10 @@ while :; do
     old=$(echo "$before" | while read -r id called url; do
         [ "$called" != - ] && { [ "$called" = "$name" ] || [ "$url" = "$peer_url" ]; } && echo "$id"
     done)
-    for id in $old; do said=$(remove "$id"); done
-    if [ -z "$old" ]; then
+    case $old in *[!0-9]*) refuse "$name and $peer_url are two members: only one is to be replaced" ;; esac
+    if [ -n "$old" ]; then
+        said=$(remove "$old")
+    else
         case "$before
 " in *" - $peer_url
 "*) break ;; esac

@@ -49,6 +49,16 @@ def test_only_a_member_that_the_others_can_carry(seen: Mapping[str, MasterView],
     assert [finding.name for finding in found if finding.severity is Severity.BLOCK] == [blocked_by] * bool(blocked_by)
 
 
+@pytest.mark.parametrize(
+    ("name", "peer"), [("etcd1", "etcd2"), ("etcd2", "etcd1"), ("new", "etcd2")], ids=["URL", "name", "URL alone"]
+)
+def test_a_failed_master_has_no_other_member_removed(name: str, peer: str) -> None:
+    seen = views(FAILED)
+    copied = replace(etcd_of(seen[FAILED]), member=name, peer_url=f"https://{peer}.kublr.local:2380")
+    (finding,) = check_join(seen | {FAILED: altered(seen[FAILED], config=copied)}, FAILED, aided=False)
+    assert (finding.name, finding.can_override) == ("members", False)
+
+
 def listing(*members: str, learners: frozenset[str] = frozenset()) -> dict[str, MasterView]:
     """What masters show of a cluster that lists these members. Only those that it lists answer."""
     urls: dict[str, tuple[str, ...]] = {name: (f"https://{name}.kublr.local:2380",) for name in members}
