@@ -165,13 +165,13 @@ flushed() { # syncs repeatedly, so that little is left to sync at the end
 handed_on() { # FUNCTION: sends its output to the next host's pipe
     fast=-oCiphers=^aes128-gcm@openssh.com # before ChaCha20, which takes twice the processor time; OpenSSH 8.0 knows no ^
     ssh -F /dev/null $fast -G taker >/dev/null 2>&1 || fast=-oCompression=no
-    said=$("$1" | sh -c "$as" as "$folder/hop" ssh -F /dev/null -T -p "$port" -i "$folder/key" "$fast" \
+    said=$({ "$1" | sh -c "$as" as "$folder/hop" ssh -F /dev/null -T -p "$port" -i "$folder/key" "$fast" \
         -o IdentitiesOnly=yes -o IdentityAgent=none -o PreferredAuthentications=publickey -o BatchMode=yes \
         -o StrictHostKeyChecking=yes -o HostKeyAlias=taker -o UserKnownHostsFile="$folder/known_hosts" \
         -o GlobalKnownHostsFile=/dev/null -o UpdateHostKeys=no -o ForwardAgent=no -o ClearAllForwardings=yes \
         -o Compression=no -o LogLevel=ERROR -o ConnectTimeout=10 -o ServerAliveInterval=10 -o ServerAliveCountMax=3 \
-        "$login@$address" 2>&1 >/dev/null)
-    printf 'gave %s %s\n' "$?" "$(printf %s "$said" | tail -n 1)"
+        "$login@$address" 2>&1 >/dev/null; printf ' %s' "$?"; } | tail -c 4096) # the taker may talk without end
+    printf 'gave %s %s\n' "${said##* }" "$(printf %s "${said% *}" | tail -n 1)"
 }
 
 # let_in: run user keys line pipe. Adds a line to the login's authorized_keys: the key may write to our pipe and do nothing

@@ -22,6 +22,8 @@ if [ -z "$settings" ]; then
     echo "closed its sshd's settings cannot be read"
 elif [ "$(setting pubkeyauthentication)" != yes ] || [ "$(setting authorizedkeysfile)" = none ]; then
     echo "closed its sshd takes no keys from files"
+elif "$sshd" -V 2>&1 | grep -qE 'OpenSSH_([1-6]\.|7\.[0-6])'; then # sshd(8), authorized_keys, expiry-time
+    echo "closed its sshd is older than 7.7, and lets no key expire"
 elif [ "$(setting forcecommand)" != none ]; then
     echo "closed its sshd has a ForceCommand"
 else

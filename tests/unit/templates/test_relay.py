@@ -78,6 +78,20 @@ def test_a_giver_without_end_fills_no_disk(host: FakeHost, packing: str) -> None
     assert not {name for name in left(host) if name.startswith("relay.")}
 
 
+def test_a_taker_without_end_fills_no_memory(host: FakeHost) -> None:
+    host.program("ssh", 'case $* in *-G*) exit ;; esac; head -c 5000000 /dev/zero | tr "\\0" x >&2; exit 255')
+    values = {"PATH": f"{host.programs}:{os.environ['PATH']}", "as": 'shift; exec "$@"', "port": 22, "login": "ops"}
+    done = run(host, "handed_on true", b"", **values)
+    assert done.stdout.startswith(b"gave 255 xxx") and len(done.stdout) < 5000
+
+
+@pytest.mark.parametrize(("version", "is_closed"), [("7.4p1", True), ("7.9p1", False), ("10.0p2", False)])
+def test_an_sshd_that_lets_no_key_expire_takes_nothing(host: FakeHost, version: str, is_closed: bool) -> None:
+    settings = "pubkeyauthentication yes\\nauthorizedkeysfile .ssh/authorized_keys\\nforcecommand none\\n"
+    host.program("sshd", f'if [ "$1" = -T ]; then printf "{settings}"; else echo "OpenSSH_{version}, OpenSSL" >&2; fi')
+    assert ("closed its sshd" in host.look("observe/transfer.sh", peers=()).stdout) is is_closed
+
+
 def test_it_goes_on_from_what_has_come_before(host: FakeHost) -> None:
     (host.folder / "snapshot.db.part.1").write_bytes(CONTENT[:1000] + b"half a frame that is cut off")
     done = run(host, "take", gzip.compress(CONTENT[1000:2000]) + gzip.compress(CONTENT[2000:]), offset=1000)
