@@ -137,7 +137,9 @@ def _change(cluster: Cluster, host: Host, files: tuple[HostFile, ...], paths: tu
     return Change(sent, paths, starters(cluster, host), any(file.label for file in files))
 
 
-def plan_undo_put_back(cluster: Cluster, kind: str, undone: Plan, views: Mapping[str, MasterView], run: str) -> Plan:
+async def plan_undo_put_back(
+    cluster: Cluster, kind: str, undone: Plan, views: Mapping[str, MasterView], run: str
+) -> Plan:
     """The plan that puts the old files back, or with `finish` deletes them. Raises RefusedError."""
     units = {host.name: starters(cluster, host) for host in cluster.inventory.stopped}
     undo = UndoPutBack(cluster.inventory, units, undone.run, run, laptop())
@@ -145,6 +147,13 @@ def plan_undo_put_back(cluster: Cluster, kind: str, undone: Plan, views: Mapping
         return plan_with_header(cluster, "finish", run, views, undo.finish(), brief(5), undoes=undone.run)
     if kind == "unlock":
         raise RefusedError(f"run {undone.run} writes files: abort it instead", ours("abort", undone.run))
+    await asyncio.gather(*(_refuse_finished(cluster, host, undone.run) for host in cluster.inventory.stopped))
     for host in cluster.inventory.stopped:
         _refuse_running(cluster, host, views[host.name])
     return plan_with_header(cluster, "abort", run, views, undo.undo(), brief(5), undoes=undone.run)
+
+
+async def _refuse_finished(cluster: Cluster, host: Host, run: str) -> None:
+    mark = look("observe/is_finished.sh", {"state": host.paths.state, "run": run})
+    if (await cluster.look(host.name, mark)).exit_code == 0:
+        raise RefusedError(f"run {run} is finished: its old files on {host.name} are deleted", ours("status", run))

@@ -130,7 +130,7 @@ async def _make(kind: Kind, known: Known, views: Mapping[str, MasterView], run: 
     if plan.kind == "put-back":
         if kind == "finish" and not is_released(plan, state.records):
             raise RefusedError(f"run {plan.run} is still open", ours("resume", plan.run))
-        return plan_undo_put_back(cluster, kind, plan, views, run)
+        return await plan_undo_put_back(cluster, kind, plan, views, run)
     _refuse_moved(plan, views)
     undone = Undone(
         plan=plan,

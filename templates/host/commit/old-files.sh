@@ -5,6 +5,7 @@
 {% include "host/lib/put_files.sh" %}
 placed=$STATE/$undone/placed
 [ -e "$placed" ] || exit 0
+[ ! -e "$STATE/$undone/finished" ] || refuse "run $undone is finished: its old files are deleted"
 refuse_if_units_run "$@"
 withdraw() { # CONTENT PATH
     is_there "$2" || return 0

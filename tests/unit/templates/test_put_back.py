@@ -132,6 +132,7 @@ def test_finish_deletes_the_old_files(site: Site) -> None:
     assert site.write() == ""
     assert site.host.act("release/old-files.sh", undone=RUN).returncode == 0
     assert not list(site.place.rglob(".kr-*"))
+    assert "is finished" in site.host.act("commit/old-files.sh", undone=RUN, units=()).stdout
     assert site.is_in_place()
 
 
