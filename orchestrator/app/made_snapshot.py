@@ -48,6 +48,9 @@ class Making:
         path = f"{self.folder}/safety.db"
         try:
             size_bytes, sha256 = await MasterSnapshot(self.remote, path, self.cluster.scripts).measure()
+            spool.discard(name)  # of a master that was asked before
+            if why := spool.lacks_room(size_bytes):
+                raise NoSnapshotError(f"its snapshot does not fit: {why}")
             received = await spool.receive(
                 name,
                 self.remote.read(path, size_bytes),

@@ -16,8 +16,8 @@ from orchestrator.core.plans.schedule import Scheduling
 from orchestrator.core.plans.steps import look
 from orchestrator.core.snapshots.schedule_status import MasterSchedule, read_schedule
 from orchestrator.core.snapshots.schedules import Terms, diff, paths_of, wanted
-from orchestrator.core.text import printable
-from orchestrator.errors import RefusedError, UsageError
+from orchestrator.core.text import one_per_line, printable
+from orchestrator.errors import RefusedError, UnreachableError, UsageError, again
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,7 +50,10 @@ async def plan_schedule(cluster: Cluster, terms: Terms | None, inventory_path: P
     seen = await cluster.observe(masters)
     refusals.refuse_claimed(seen)
     refusals.refuse_blocked(fault for view in seen.views.values() for fault in view.faults)
-    schedules_found, _ = await look_at_schedules(cluster)
+    schedules_found, silent = await look_at_schedules(cluster)
+    if silent:
+        whys = [f"{host}: {why}" for host, why in silent.items()]
+        raise UnreachableError(one_per_line("cannot read the schedule", whys), again())
     templates = read_templates()
     want: dict[str, dict[str, str]] = {name: {} for name in masters}
     if terms:

@@ -14,6 +14,7 @@ from collections.abc import AsyncIterator, Callable, Iterator
 from pathlib import Path
 from typing import BinaryIO
 
+from orchestrator.core.text import size
 from orchestrator.errors import OrchestratorError, UsageError, again, program
 
 _PREFIX = "spool-"
@@ -22,8 +23,9 @@ _SWEEPER = 'read -r _ || command -p rm -rf -- "$1"'
 
 
 def private_file(path: Path) -> BinaryIO:
-    """Open a new or empty file that only its owner can read."""
-    return os.fdopen(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "wb")
+    """Open a new file that only its owner can read. What has that name may be another user's, or a link: it goes."""
+    path.unlink(missing_ok=True)
+    return os.fdopen(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb")
 
 
 class Spool:
@@ -39,6 +41,11 @@ class Spool:
     def part(self, name: str) -> Path:
         """Return the path of the bytes received so far, a name that is never taken for a backup."""
         return self.path / f"{name}.part"
+
+    def lacks_room(self, size_bytes: int) -> str:
+        """Say why a file of that size does not fit; empty if it does."""
+        free = shutil.disk_usage(self.path).free
+        return f"it has {size(size_bytes)}, but {self.path} has {size(free)} free" if size_bytes > free else ""
 
     async def receive(
         self, name: str, chunks: AsyncIterator[bytes], moved: Callable[[int], None], most_bytes: int | None = None

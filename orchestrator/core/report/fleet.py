@@ -63,7 +63,7 @@ def fleet_rows(results: Sequence[ClusterResult]) -> Iterator[tuple[str, ...]]:
     """A heading, and a row for each cluster."""
     yield "CLUSTER", "VERDICT", "AGE", "WHAT"
     for it in results:
-        first, *others = it.what.splitlines()
+        first, *others = it.what.splitlines() or [""]
         words = " ".join((first, *others[:1])) + (f" ({len(others) - 1} more)" if others[1:] else "")
         yield it.cluster, it.verdict, "" if it.age_s is None else duration(it.age_s), words
 

@@ -9,7 +9,7 @@ import sys
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from orchestrator.adapters.stores.spool import passing_spool
+from orchestrator.adapters.stores.spool import Spool, passing_spool, private_file
 from tests.unit.cli.test_rehearse import wait_until
 
 WAITS = """
@@ -60,3 +60,17 @@ def test_spools_that_begin_together_keep_their_files(tmp_path: Path) -> None:
 
     with ThreadPoolExecutor(16) as pool:
         assert all(pool.map(use, range(800)))
+
+
+def test_a_planted_link_gets_no_secret(tmp_path: Path) -> None:
+    (tmp_path / "theirs").write_text("as before")
+    (tmp_path / "backup.part").symlink_to("theirs")
+    with private_file(tmp_path / "backup.part") as file:
+        file.write(b"every Secret")
+    assert (tmp_path / "theirs").read_text() == "as before"
+    assert (tmp_path / "backup.part").lstat().st_mode & 0o777 == 0o600
+
+
+def test_a_size_that_does_not_fit_is_known_before(tmp_path: Path) -> None:
+    assert Spool(tmp_path).lacks_room(1) == ""
+    assert f"but {tmp_path} has" in Spool(tmp_path).lacks_room(10**17)
