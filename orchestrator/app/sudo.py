@@ -13,7 +13,7 @@ from orchestrator.core.inventory.inventory import Host, Inventory
 from orchestrator.errors import LoginError, program
 
 FILE = "ORCHESTRATOR_SUDO_PASSWORD_FILE"
-"""Names one file for all hosts, or a folder with a file for each host."""
+"""Names a folder with a file for each host, or one file: for the hosts with `sudo: password`, or else for all."""
 
 
 class SudoPasswords:
@@ -26,14 +26,24 @@ class SudoPasswords:
 
     async def of(self, name: str) -> str:
         """Return the password for this host. Raises LoginError."""
-        if place := os.environ.get(FILE):
-            return _read(Path(place), name)
         host = self._inventory.host(name)
+        if place := os.environ.get(FILE):
+            return _read(self._file(Path(place), host))
         if host.sudo is not Sudo.PASSWORD:
             return await self._ask(host)
         if _user(host) not in self._shared:
             self._shared[_user(host)] = await self._ask(host)
         return self._shared[_user(host)]
+
+    def _file(self, place: Path, host: Host) -> Path:
+        if place.is_dir():
+            return place / host.name
+        if host.sudo is not Sudo.PASSWORD and any(it.sudo is Sudo.PASSWORD for it in self._inventory.hosts):
+            raise LoginError(
+                f"{host.name}: sudo needs a password, but {place} is for the hosts with `sudo: password`; "
+                "if this host has the same password, give it that setting in the inventory"
+            )
+        return place
 
     async def _ask(self, host: Host) -> str:
         if not sys.stdin.isatty():
@@ -53,8 +63,7 @@ def _user(host: Host) -> str:
     return host.user or getpass.getuser()
 
 
-def _read(place: Path, host: str) -> str:
-    path = place / host if place.is_dir() else place
+def _read(path: Path) -> str:
     try:
         mode, password = path.stat().st_mode, path.read_text(encoding="utf-8").rstrip("\n")
     except (OSError, UnicodeDecodeError) as error:

@@ -32,7 +32,8 @@ prints. `format` grows only if a key is renamed or changes its meaning. The file
 
 If sudo needs a password, the program asks for each host; Enter repeats the last one. For all hosts
 with `sudo: password` in the inventory it asks once. In a script, `ORCHESTRATOR_SUDO_PASSWORD_FILE`
-names one file for all hosts, or a folder with a file for each host, named as in the inventory.
+names a folder with a file for each host, named as in the inventory, or one file. That file is for
+the hosts with `sudo: password`; if no host has that setting, for all.
 """
 
 

@@ -63,10 +63,14 @@ async def test_each_host_is_asked_for(keyboard: Keyboard) -> None:
         await keyboard.answer(passwords, "worker-2", CTRL_D)
 
 
-async def test_only_declared_hosts_share_a_password(keyboard: Keyboard) -> None:
+def declared_for_masters() -> SudoPasswords:
     usual = inventory()
     masters = (host.model_copy(update={"sudo": Sudo.PASSWORD}) for host in usual.masters)
-    passwords = SudoPasswords(usual.model_copy(update={"hosts": (*masters, *usual.workers)}))
+    return SudoPasswords(usual.model_copy(update={"hosts": (*masters, *usual.workers)}))
+
+
+async def test_only_declared_hosts_share_a_password(keyboard: Keyboard) -> None:
+    passwords = declared_for_masters()
     assert await keyboard.answer(passwords, "master-1", "shared\n") == "shared"
     assert await keyboard.answer(passwords, "worker-1", "its own\n") == "its own"
     assert await passwords.of("master-2") == "shared"
@@ -96,6 +100,13 @@ async def test_password_is_read_from_its_file(monkeypatch: pytest.MonkeyPatch, t
     path.chmod(0o640)
     with pytest.raises(LoginError, match="readable by other users"):
         await read(monkeypatch, path)
+
+
+async def test_only_declared_hosts_get_the_file(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    monkeypatch.setenv(FILE, str(private(tmp_path / "password", "secret\n")))
+    assert await declared_for_masters().of("master-2") == "secret"
+    with pytest.raises(LoginError, match="is for the hosts with `sudo: password`"):
+        await declared_for_masters().of("worker-1")
 
 
 async def test_folder_gives_each_host_its_own_password(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
