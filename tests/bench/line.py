@@ -87,7 +87,7 @@ async def restore(story: Story, round_trip_ms: int, loss: float) -> Round:
     sent: list[tuple[float, int]] = []
     async with contextlib.AsyncExitStack() as lines:
         for host in cluster.site.hosts:
-            line = SlowLine(host.address, PORT, Folders.ssh_port, round_trip_ms / 1000, loss, sent)
+            line = SlowLine(host.address, PORT, (host.address, Folders.ssh_port), round_trip_ms / 1000, loss, sent)
             await lines.enter_async_context(line.open())
         process = await asyncio.create_subprocess_exec(*argv, env=story.environment(), stdout=asyncio.subprocess.PIPE)
         printed, _ = await process.communicate()

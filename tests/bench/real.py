@@ -8,6 +8,8 @@ bench's data. The figures and a picture of the product's median round are writte
     ROUNDS    of each contender (3)
     MASTERS   their number (3)
     SIZE_MB   of the backup (20)
+    DELAY_MS  added to each round trip of SSH, for every contender (0)
+    LOSS      the percentage of segments that are lost on that line (0)
     AGAINST   some of: by-hand ansible host-by-host frozen frozen-early. The last two are the product with one master
               frozen for a minute, from phase start or from phase stop
 """
@@ -19,11 +21,13 @@ import os
 import secrets
 import sys
 import tempfile
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
+from orchestrator.core.hosts.network import SSH_PORT
 from tests.bench import ansible_setup
 from tests.bench.figures import load
 from tests.bench.real_contenders import (
@@ -36,6 +40,7 @@ from tests.bench.real_contenders import (
     product_with_frozen_master,
 )
 from tests.bench.real_page import ANSIBLE, BY_HAND, FROZEN, FROZEN_EARLY, OURS, PEER, SHORT, Round, ratios, table, write
+from tests.bench.slow_line import SlowLine, in_background
 from tests.bench.turns import play_by_turns
 from tests.lab.commands import LabError, run
 from tests.lab.laptop import Laptop
@@ -48,6 +53,7 @@ from tests.real.scene import Scene
 
 NAMESPACE = "bench"
 OBJECT_BYTES = 500_000
+PROXY_PORT = 2224
 CONTENDERS: dict[str, Contender] = {
     OURS: product,
     BY_HAND: by_hand,
@@ -104,6 +110,20 @@ def play(bench: Bench, name: str) -> Round:
     return Round(name, claimed.outage_s, probed.summary, claimed.proof_s)
 
 
+@contextmanager
+def _line(real: Real, folder: Path, delay_ms: int, loss_percent: int) -> Iterator[str]:
+    """Yield an ssh_config that leads to every host over such a line."""
+    if not delay_ms:
+        yield "none"
+        return
+    proxies = {address: f"127.0.2.{number}" for number, address in enumerate(real.machines.addresses.values(), 1)}
+    entry = "Host {0}\n  HostKeyAlias {0}\n  HostName {1}\n  Port {2}\n"
+    (folder / "ssh_config").write_text("".join(entry.format(*pair, PROXY_PORT) for pair in proxies.items()))
+    slow = (delay_ms / 1000, loss_percent / 100)
+    with in_background(SlowLine(proxy, PROXY_PORT, (host, SSH_PORT), *slow) for host, proxy in proxies.items()):
+        yield str(folder / "ssh_config")
+
+
 def _cluster() -> Real:
     """The chosen cluster. Raises LabError if no contender is written for its layout."""
     real = Real.from_environment()
@@ -114,7 +134,8 @@ def _cluster() -> Real:
 
 
 def main() -> int:
-    size_mb = int(os.environ.get("SIZE_MB") or 20)
+    size_mb, rounds = int(os.environ.get("SIZE_MB") or 20), int(os.environ.get("ROUNDS") or 3)
+    delay_ms, loss = int(os.environ.get("DELAY_MS") or 0), int(os.environ.get("LOSS") or 0)
     try:
         real = _cluster()
         was_up = real.is_up()
@@ -128,13 +149,15 @@ def main() -> int:
             scene = Scene(real)
             scene.prepare(Laptop(Path(folder, "home"), None), Path(folder))
             load_before = load()
-            played = play_by_turns((OURS, *against), partial(play, Bench(scene)), int(os.environ.get("ROUNDS", "3")))
+            with _line(real, Path(folder), delay_ms, loss) as ssh_config:
+                played = play_by_turns((OURS, *against), partial(play, Bench(scene, ssh_config)), rounds)
             size = scene.backup.stat().st_size
     except LabError as error:
         print(f"error: {error}\nnext: make real-down, then make bench-real", file=sys.stderr)
         return 1
     case = f"{real.layout.name}, {len(real.hosts.masters)} masters, {size_mb} MB"
     case += "" if {FROZEN, FROZEN_EARLY}.isdisjoint(against) else ", one frozen"
+    case += (f", {delay_ms} ms" + (f", {loss} percent lost" if loss else "")) if delay_ms else ""
     write(played, case, real=real, snapshot_bytes=size, load_before=load_before)
     print(f"{table(played)}\n\n{ratios(played)}")
     if not was_up:

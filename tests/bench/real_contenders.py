@@ -12,6 +12,8 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 
+import yaml
+
 from tests.bench.cluster import Login
 from tests.bench.contenders import play_book, warm_shells
 from tests.bench.real_steps import API, DATA, SNAPSHOT, TOOL, restore_words, steps
@@ -26,9 +28,18 @@ FROZEN_S = 60.0
 
 @dataclass(frozen=True, slots=True)
 class Bench:
-    """What all contenders start from: a scene that has moved on since its backup."""
+    """What all contenders start from: a scene that has moved on since its backup, and their ssh_config."""
 
     scene: Scene
+    ssh_config: str
+
+    def inventory(self, **policies: object) -> Path:
+        """Write the product's inventory."""
+        path = self.scene.with_policies("bench", policies)
+        document = yaml.safe_load(path.read_text())
+        document["defaults"]["config"] = self.ssh_config
+        path.write_text(yaml.safe_dump(document))
+        return path
 
     @property
     def logins(self) -> dict[str, Login]:
@@ -39,7 +50,7 @@ class Bench:
     def ssh_options(self) -> tuple[str, ...]:
         folder = self.scene.real.folder
         return (
-            "-F", "none", "-i", str(folder / "id_ed25519"), "-o", "IdentitiesOnly=yes",
+            "-F", self.ssh_config, "-i", str(folder / "id_ed25519"), "-o", "IdentitiesOnly=yes",
             "-o", f"UserKnownHostsFile={folder / 'known_hosts'}",
         )  # fmt: skip
 
@@ -57,7 +68,8 @@ Contender = Callable[[Bench], Claimed]
 
 def product(bench: Bench) -> Claimed:
     """Run `orchestrator restore` as an operator types it."""
-    with tempfile.TemporaryDirectory() as home, Laptop(Path(home), None).start(*bench.scene.restore, "--json") as it:
+    restore = bench.scene.restore_by(bench.inventory())
+    with tempfile.TemporaryDirectory() as home, Laptop(Path(home), None).start(*restore, "--json") as it:
         began_s = time.monotonic()
         it.until(" api: ")
         proof_s, ended = time.monotonic() - began_s, it.end()
@@ -70,7 +82,7 @@ def product_with_frozen_master(words: str, bench: Bench) -> Claimed:
     """The same with `late_master: quorum`. The last master freezes when the run prints these words, and `resume`
     restores it."""
     scene, faults = bench.scene, Faults(bench.scene.real)
-    inventory = scene.with_policies("late", {"late_master": "quorum"})
+    inventory = bench.inventory(late_master="quorum")
     with tempfile.TemporaryDirectory() as home:
         laptop = Laptop(Path(home), None)
         with laptop.start(*scene.restore_by(inventory)) as process:

@@ -62,6 +62,9 @@ it who needs no time to read or type. It claims nothing, keeps no snapshot of th
 nothing down, proves nothing and cannot be resumed. *Ansible* runs the same scripts, one task per
 step: `tests/bench/real.yml`.
 
+A title that ends in milliseconds names a delay: `DELAY_MS=150 LOSS=2` leads the SSH of every
+contender through a proxy that adds it to each round trip.
+
 *One frozen* has `late_master: quorum`. The last master stands still for 60 s from the beginning of
 phase start, or of the outage; then `resume` restores it. Its ratio compares the other API servers.
 

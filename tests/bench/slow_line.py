@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections.abc import AsyncIterator, Iterable
+import threading
+from collections.abc import AsyncIterator, Iterable, Iterator
 from dataclasses import dataclass, field
 from random import Random
 
@@ -31,13 +32,13 @@ def questions(sent: Iterable[tuple[float, int]], began_s: float, ended_s: float,
 
 @dataclass(frozen=True, slots=True)
 class SlowLine:
-    """Listens on ``port`` of a host's address, for its sshd. ``round_trip_s`` is added to each question and answer.
+    """Listens on ``address`` and ``port``, for an ``sshd``. ``round_trip_s`` is added to each question and answer.
     ``loss`` is the share of segments that arrive at the second try only, and hold up what follows them, as with TCP.
     ``sent`` is its log: when the laptop sent bytes, in monotonic seconds, and how many."""
 
     address: str
     port: int
-    sshd_port: int
+    sshd: tuple[str, int]
     round_trip_s: float
     loss: float = 0.0
     sent: list[tuple[float, int]] = field(default_factory=list)
@@ -49,7 +50,7 @@ class SlowLine:
             yield
 
     async def _carry(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        their_reader, their_writer = await asyncio.open_connection(self.address, self.sshd_port)
+        their_reader, their_writer = await asyncio.open_connection(*self.sshd)
         with contextlib.suppress(asyncio.CancelledError):  # at the end, by the server that is closed
             await asyncio.gather(self._late(reader, their_writer, self.sent), self._late(their_reader, writer, []))
 
@@ -85,3 +86,20 @@ class SlowLine:
                 under_way.put_nowait((loop.time() + self.round_trip_s / 2 + self._again_s(len(data)), data))
         with contextlib.suppress(OSError):
             await arriving
+
+
+@contextlib.contextmanager
+def in_background(lines: Iterable[SlowLine]) -> Iterator[None]:
+    """Keep these lines open in a thread, for programs that the caller waits for."""
+    with asyncio.Runner() as runner:
+        opened, over = contextlib.AsyncExitStack(), asyncio.Event()
+        for line in lines:
+            runner.run(opened.enter_async_context(line.open()))
+        thread = threading.Thread(target=runner.run, args=(over.wait(),))
+        thread.start()
+        try:
+            yield
+        finally:
+            runner.get_loop().call_soon_threadsafe(over.set)
+            thread.join()
+            runner.run(opened.aclose())
