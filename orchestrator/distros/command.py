@@ -7,7 +7,7 @@ import re
 import shlex
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from itertools import pairwise
+from itertools import groupby, pairwise
 
 SHELLS = frozenset(("sh", "ash", "bash", "dash"))
 _STARTERS = frozenset(("busybox", "env", "exec", "go-runner", "hyperkube", "nice", "tini", "dumb-init"))
@@ -18,6 +18,7 @@ _ALONE = frozenset(("-d", "--detach", "-i", "--interactive", "-t", "--tty", "-it
 """Options of `docker run` without a value."""
 _PLAIN = re.compile(r"""(?:GOMAXPROCS=\$\(nproc\) +)?(?:exec +)?(/[\w/.,:=@%+"' \[\]-]*)""")
 """One program with arguments in which a shell expands nothing."""
+_VARIABLE = re.compile(r"\$(?:(\w+)|\{(\w+)(?::-([^${}]*))?\})")
 
 
 class Expansions:
@@ -65,11 +66,25 @@ def script_of(words: Sequence[str]) -> tuple[str, ...]:
 
 def assigned(script: Sequence[str]) -> Iterator[tuple[str, str]]:
     """The variables that a script sets to plain text. None if it has branches: nobody knows which of them it takes."""
-    commands = " ".join(script).replace("&& ;", "&&").strip("; ").split(" ; ")
-    may_skip = any("&&" in command for command in commands[:-1])  # in the last one, etcd is skipped, too
+    lines = " ".join(script).replace("&& ;", "&&").strip("; ").split(" ; ")
+    may_skip = any("&&" in line for line in lines[:-1])  # in the last one, etcd is skipped, too
     if _BRANCHES.isdisjoint(script) and not may_skip:
         pairs = (word.partition("=") for word in script)
         yield from ((name, value) for name, equals, value in pairs if equals and not {"$", "`"} & set(value))
+
+
+def commands(script: Sequence[str]) -> Iterator[tuple[str, ...]]:
+    """The simple commands of a script."""
+    return (tuple(words) for is_between, words in groupby(script, _BEGINS.__contains__) if not is_between)
+
+
+def expanded(word: str, variables: Mapping[str, str], expansions: Expansions) -> str:
+    """Replace `$NAME`, `${NAME}` and `${NAME:-DEFAULT}` as a shell does. An unknown name stays."""
+
+    def value(found: re.Match[str]) -> str:
+        return expansions.replace(found[0], variables.get(found[1] or found[2]) or found[3] or found[0])
+
+    return _VARIABLE.sub(value, word)
 
 
 def shell_words(text: str) -> tuple[str, ...]:

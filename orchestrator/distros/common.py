@@ -38,11 +38,13 @@ FACTS = {
     "lib/run_facts.sh": "attempts claim hold silent_s",
     "observe/volume.sh": "data_disk data_entries data_inodes data_kib data_stat data_written database_bytes"
     " database_unused etcd_version member_links members_on_disk missing_certificates mounts_within owner parent_device"
-    " real_paths sudo_logs tools versions wal_disk",
+    " real_paths refusal sudo_logs tools versions wal_disk",
 }
 
 _UNIT = re.compile(r"[\w:.\\@-]+", re.ASCII)
 """Units are named in commands for the operator."""
+_OWNER = re.compile(r"[0-9]{1,10}:[0-9]{1,10} [0-7]{1,4} [!-~]{1,500}")
+"""A master without data gets that of the others."""
 _RUNTIMES = ("docker", "containerd", "crio")
 _SECONDS = re.compile(r"-?[0-9]{1,12}")
 
@@ -125,7 +127,7 @@ def read_volume(view: MasterView, facts: dict[str, str]) -> MasterView:
         data_entries=tuple(facts.get("data_entries", "").splitlines()),
         member_links=tuple(facts.get("member_links", "").splitlines()),
         wal_disk=parse_disk(facts.get("wal_disk", "")),
-        owner=facts.get("owner", "").strip(),
+        owner=found[0] if (found := _OWNER.fullmatch(facts.get("owner", "").strip())) else "",
         mounts_within=tuple(facts.get("mounts_within", "").splitlines()),
     )
     member = replace(
@@ -135,6 +137,7 @@ def read_volume(view: MasterView, facts: dict[str, str]) -> MasterView:
         trust=parse_trust(facts),
         installed=facts.get("etcd_version", "").strip(),
         live=parse_live(facts),
+        refusal=printable(facts.get("refusal", "")[:300]),
     )
     machine = replace(
         view.machine,

@@ -35,6 +35,12 @@ from orchestrator.distros.without_agent import WithoutAgent
 
 _REMEDY = "make ExecStart start etcd itself, with arguments, environment or --config-file; or set `units.etcd`"
 _SECURITY = {"client-transport-security": "", "peer-transport-security": "peer-"}
+_DEFAULTS = {
+    "name": "default",
+    "initial-advertise-peer-urls": "http://localhost:2380",
+    "advertise-client-urls": "http://localhost:2379",
+}
+"""etcd's own (etcd 3.4 to 3.6, embed/config.go). The packages of Debian and Red Hat leave a single member to them."""
 
 FACTS = {"lib/unit_facts.sh": "config config_path owner script"}
 
@@ -96,7 +102,7 @@ def _member(host: Host, service: Service, facts: Mapping[str, str], unit: str) -
         raise SettingsError(f"{unit}: etcd's --data-dir={inside} is in no volume of its container; set `paths.data`")
     data = host.paths.data or there(inside)
     etcd = etcd_config(
-        settings,
+        _DEFAULTS | settings,
         where,
         data=posixpath.normpath(data),
         member_path=posixpath.join(posixpath.normpath(data), "member"),

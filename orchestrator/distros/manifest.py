@@ -5,6 +5,7 @@ from __future__ import annotations
 import hashlib
 import json
 import posixpath
+import re
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 
@@ -85,11 +86,12 @@ def _data(
 
 
 def _settings(container: Container, path: str) -> dict[str, str]:
-    """Return etcd's settings. Raises ManifestError if one that is needed depends on what only kubelet knows."""
+    """Return etcd's settings. Raises ManifestError if one that is needed is only known when the pod starts."""
     settings = container.settings
     for name in READ:
-        if "$(" in settings.get(name, ""):
-            raise ManifestError(f"{path}: etcd's --{name} is {settings[name]}, set by `valueFrom`: it cannot be read")
+        if re.search(r"\$[\w({]", settings.get(name, "")):
+            why = "set by `valueFrom` or by a script: write the value itself there"
+            raise ManifestError(f"{path}: etcd's --{name} is {settings[name]}, {why}")
     return settings
 
 

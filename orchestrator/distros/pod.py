@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from orchestrator.core.hosts.static_pods import Part
-from orchestrator.distros.command import SHELLS, Expansions, assigned, on_host, programs, script_of
+from orchestrator.distros.command import SHELLS, Expansions, assigned, commands, expanded, on_host, programs, script_of
 from orchestrator.distros.host_yaml import read_documents
 from orchestrator.distros.settings import SettingsError, Words, environment_settings, flag_settings, flags
 
@@ -42,7 +42,14 @@ class Container:
 
     @property
     def flags(self) -> Words:
-        return flags(script_of(self.words) or self.words)
+        """The flags of its program. In a script, other commands have flags too."""
+        script = script_of(self.words)
+        if not script:
+            return flags(self.words)
+        own = [command for command in commands(script) if {"set", *_PARTS}.intersection(programs(command))]
+        variables, expansions = {**self.environment, **dict(assigned(script))}, Expansions()
+        found = (flag for command in own or (script,) for flag in flags(command))
+        return tuple((name, expanded(value, variables, expansions)) for name, value in found if name)
 
     @property
     def settings(self) -> dict[str, str]:

@@ -27,6 +27,7 @@ _SHARED = (
 
 READ = (
     *("name", "data-dir", "wal-dir", "initial-advertise-peer-urls", "initial-cluster", "initial-cluster-token"),
+    *("listen-client-urls", "listen-client-http-urls"),
     *(f"{prefix}{name}-file" for prefix in ("", "peer-") for name in ("trusted-ca", "cert", "key")),
     *_SHARED,
 )
@@ -198,8 +199,8 @@ def _wal_dir(path: str, member_path: str) -> str:
 
 def _initial_cluster(text: str, path: str) -> dict[str, str]:
     members: dict[str, str] = {}
-    for entry in text.split(","):
-        name, equals, url = entry.strip().partition("=")
+    for entry in filter(None, map(str.strip, text.split(","))):  # etcd skips empty ones, too
+        name, equals, url = entry.partition("=")
         if not equals or name in members:
             raise SettingsError(f"{path}: the initial cluster is not NAME=URL,...: {text}")
         members[name] = url

@@ -127,9 +127,11 @@ class Folders:
         return counts
 
     def tenants(self, prefix: bytes) -> dict[str, int]:
-        """Return the number of keys below each root folder that is not Kubernetes' own, such as `/calico`."""
+        """Return the number of keys below each root folder that is not Kubernetes' own, such as `/calico` or
+        `cilium`."""
         found: Counter[str] = Counter()
         for name, folder in self._folders.items():
-            if name.startswith(b"/") and not (name + b"/").startswith(prefix):
-                found["/" + name.split(b"/")[1].decode("utf-8", "replace")] += folder.keys
+            if name and not (name + b"/").startswith(prefix):
+                root = name[:1] + name[1:].partition(b"/")[0]
+                found[root.decode("utf-8", "replace")] += folder.keys
         return dict(sorted(found.items()))

@@ -34,7 +34,7 @@ id=$(ask_peer /members | grep -io '^x-etcd-cluster-id: *[0-9a-f]*' | cut -d ' ' 
 uid=$(ask_kube_system "$prefix" | grep -o '"value":"[^"]*"' | cut -d '"' -f 4 | base64 -d |
     grep -aoE '[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}' | head -n 1)
 quorum=true
-case $(ask_client GET '/health?exclude=NOSPACE') in *'"health":"false"'*) quorum=false ;; esac
+case $(ask_health) in *'"health":"false"'*) quorum=false ;; esac
 measure() { # FILE
     whole=$(stat -c %s "$1") && sum=$(sha256sum <"$1") || exit 1
     printf '"size_bytes":%s, "sha256":"%s"' "$whole" "${sum%% *}"

@@ -143,6 +143,25 @@ def test_the_etcd_of_debian_is_restored_by_its_own_tool(
     assert finished.code == 0, finished
 
 
+def test_a_single_member_as_debians_package_leaves_it(turned: Systemd, laptop: Laptop, tmp_path: Path) -> None:
+    """It has no settings but its name and its folder: etcd listens on localhost, without TLS."""
+    lab, name = turned.lab, MASTERS[0].name
+    turned.reset(snapshot_of(lab), tools_of("3.4.23"))
+    turned.leave_alone(MASTERS[0])
+    hosts = lab.exec(name, ["cat", "/etc/hosts"])
+    lab.exec(name, ["etcdctl", "put", "key", "in the backup"])
+    taken = laptop.run("backup", "-i", turned.inventory, "--to", tmp_path / "backups")
+    assert taken.code == 0, taken
+    lab.exec(name, ["etcdctl", "put", "key", "later"])
+    (backup,) = (tmp_path / "backups").rglob("*.db")
+
+    restored = laptop.run(*restore(turned, backup))
+
+    assert restored.code == 0, restored
+    assert lab.exec(name, ["etcdctl", "get", "key", "--print-value-only"]).strip() == "in the backup"
+    assert lab.exec(name, ["cat", "/etc/hosts"]) == hosts
+
+
 @pytest.mark.parametrize(("server", "tool"), [("3.6.16", "3.7.3"), ("3.7.3", "3.5.16")])
 def test_etcd_is_restored_by_a_tool_of_another_version(
     turned: Systemd, laptop: Laptop, tmp_path: Path, server: str, tool: str

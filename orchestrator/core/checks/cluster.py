@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 
 from orchestrator.core.checks.options import Method
-from orchestrator.core.hosts.network import is_address, is_loopback, name_of, peer_address, peer_addresses
+from orchestrator.core.hosts.network import is_loopback, name_of, needs_resolving, peer_address, peer_addresses
 from orchestrator.core.hosts.view import MasterView
 from orchestrator.core.inventory.inventory import Host, Inventory
 from orchestrator.core.model.finding import Finding, block, warn
@@ -65,7 +65,7 @@ def addresses_fit(inventory: Inventory, views: Mapping[str, MasterView]) -> Iter
     masters = {host.name: host for host in inventory.masters}
     for name, view in views.items():
         peer = name_of(view.member.config.peer_url) if name in masters and view.member.config else ""
-        found = peer_addresses(masters[name], view) if peer and not is_address(peer) else ()
+        found = peer_addresses(masters[name], view) if peer and needs_resolving(peer) else ()
         if len(found) > 1:
             what = f"{peer} does not resolve, and other masters may reach this host at {' or '.join(found)}"
             yield block("peers", name, what, f"add the right one to the hosts file on this host: `ADDRESS {peer}`")
@@ -79,7 +79,7 @@ def addresses_fit(inventory: Inventory, views: Mapping[str, MasterView]) -> Iter
             owner = claims.get(peer)
             if owner is None or not addresses:
                 continue
-            own = views[owner].machine.own_addresses
+            own = {masters[owner].address, *views[owner].machine.own_addresses}  # the first may be a gateway's
             right = {peer_address(masters[owner], views[owner]), *(it for it in own if not is_loopback(it))}
             if asking == owner and any(is_loopback(address) for address in addresses):
                 continue

@@ -34,6 +34,10 @@ def can_be_proven(host: Host, view: MasterView) -> Iterator[Finding]:
     etcd, version = view.member.config, minor(view.member.version)
     if etcd is None or view.member.has_quorum:
         return
+    if view.member.refusal:
+        what = f"its member runs, but cannot be asked at {view.member.refusal}"
+        remedy = "correct that URL or its certificate: the restored member must answer there, or no API server starts"
+        yield block("member-refuses", host.name, what, remedy, can_override=True)
     if version and (3, 0) <= version < (3, 4):
         what = f"etcd {dotted(version)} does not show the hash of its data on the peer port"
         yield block("no-proof", host.name, what, "install etcd 3.4 or newer on every master")

@@ -35,8 +35,9 @@ def members_fit(inventory: Inventory, views: Mapping[str, MasterView]) -> Iterat
     if len({etcd.token for etcd in known.values() if etcd.lists_all}) > 1:  # a member that joins needs none
         yield block("members", "", "the manifests of the masters have different cluster tokens", _ALL_MEMBERS)
     lives = [view.member.live for view in views.values() if view.member.live]
+    for host, etcd in known.items():
+        yield from _unreachable(views[host], etcd, lives, has_peers=len(known) + gone > 1)
     for host, view in views.items():
-        yield from _old_address(view, known[host], lives) if host in known else ()
         if view.member.live:
             yield from _strangers(host, view.member.live, known.values(), inventory)
 
@@ -61,15 +62,20 @@ def _own_list(host: str, etcd: EtcdConfig, names: Sequence[str], gone: int) -> I
         )
 
 
-def _old_address(view: MasterView, etcd: EtcdConfig, lives: Sequence[LiveMember]) -> Iterator[Finding]:
-    """Blocks if a member advertises an address that its host no longer has. etcd ignores that setting once it has
-    data, but a restore makes it the member's peer URL. Behind a translating gateway the cluster lists the same."""
+def _unreachable(
+    view: MasterView, etcd: EtcdConfig, lives: Sequence[LiveMember], *, has_peers: bool
+) -> Iterator[Finding]:
+    """Blocks if a member advertises etcd's default, or an address that its host no longer has. etcd ignores that
+    setting once it has data, but a restore makes it the peer URL. Behind a translating gateway the lists agree."""
     address, own = name_of(etcd.peer_url), view.machine.own_addresses
     listed = {url for live in lives for url in live.members.get(etcd.member, ())}
     listed = listed or {etcd.initial_cluster.get(etcd.member, etcd.peer_url)}
-    if is_address(address) and own and address not in own and etcd.peer_url not in listed:
+    remedy = "set its initial-advertise-peer-urls to the URL at which its peers reach it"
+    if address == "localhost" and has_peers:
+        yield block("members", view.host, f"it advertises {etcd.peer_url}, which no peer reaches", remedy)
+    elif is_address(address) and own and address not in own and etcd.peer_url not in listed:
         what = f"it advertises {etcd.peer_url}, which is not this host; its peers know it as {min(listed)}"
-        yield block("members", view.host, what, "correct initial-advertise-peer-urls in its manifest or unit")
+        yield block("members", view.host, what, remedy)
 
 
 def _strangers(host: str, live: LiveMember, known: Collection[EtcdConfig], inventory: Inventory) -> Iterator[Finding]:

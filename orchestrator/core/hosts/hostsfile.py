@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from orchestrator.core.hosts.network import is_address, is_loopback, name_of, peer_address
+from orchestrator.core.hosts.network import is_loopback, name_of, needs_resolving, peer_address
 from orchestrator.core.hosts.view import MasterView
 from orchestrator.core.inventory.inventory import Host
 
@@ -17,8 +17,9 @@ def peer_names(masters: Mapping[str, Host], views: Mapping[str, MasterView]) -> 
     names: dict[str, str] = {}
     for name, host in masters.items():
         etcd = views[name].member.config
-        if etcd and not is_address(peer := name_of(etcd.peer_url)):
-            names[peer] = peer_address(host, views[name])
+        if etcd and needs_resolving(peer := name_of(etcd.peer_url)):
+            is_translated = host.address in views[name].machine.resolves.get(peer, ())  # it may be a gateway's
+            names[peer] = host.address if is_translated else peer_address(host, views[name])
     return names
 
 

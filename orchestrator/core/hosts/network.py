@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ipaddress
 import re
+from collections.abc import Iterable
 from urllib.parse import urlsplit
 
 from orchestrator.core.hosts.view import MasterView
@@ -33,6 +34,11 @@ def is_address(text: str) -> bool:
     return True
 
 
+def needs_resolving(name: str) -> bool:
+    """Whether a peer's name must lead to its host. An address needs nothing, and only a single member is localhost."""
+    return not is_address(name) and name != "localhost"
+
+
 def is_loopback(text: str) -> bool:
     """Whether the text is an address that every host has for itself."""
     return is_address(text) and ipaddress.ip_address(text).is_loopback
@@ -56,7 +62,7 @@ def peer_addresses(host: Host, view: MasterView) -> tuple[str, ...]:
     decides:
 
     1. The inventory's address, if the member listens there or its peer URL leads there.
-    2. Where its peer URL leads.
+    2. Where its peer URL leads. A name may have several addresses: each of them will do.
     3. The inventory's address, unless the member listens at another one.
     4. Where the member listens.
     5. An address in the network of the default route.
@@ -68,9 +74,14 @@ def peer_addresses(host: Host, view: MasterView) -> tuple[str, ...]:
     if etcd := view.member.config:
         ssh = set() if etcd.address in own - {host.address} else {host.address}
         peer = {name_of(etcd.peer_url), *view.machine.resolves.get(name_of(etcd.peer_url), ())}
-        witnesses = [ssh & {etcd.address, *peer}, peer, ssh, {etcd.address}]
+        one_of_peer = [peer & {etcd.address}, peer & view.machine.routed_addresses, set(_sorted(own & peer)[:1])]
+        witnesses = [ssh & {etcd.address, *peer}, *one_of_peer, ssh, {etcd.address}]
     found = next((own & named for named in (*witnesses, view.machine.routed_addresses) if own & named), own)
-    return tuple(sorted(found, key=ipaddress.ip_address))
+    return _sorted(found)
+
+
+def _sorted(addresses: Iterable[str]) -> tuple[str, ...]:
+    return tuple(sorted(addresses, key=lambda it: (":" in it, ipaddress.ip_address(it))))
 
 
 def ssh_places(host: Host, view: MasterView, port: int) -> tuple[tuple[str, int], ...]:

@@ -169,7 +169,8 @@ class MemberView:
 
     ``config`` is None if it could not be read; the view's ``faults`` say why. ``other_data`` is the data path that a
     second source names, if there is an ``other_source``. ``installed`` is the version of etcd's program on the host.
-    ``is_newborn`` says that it has begun a new, empty cluster: its answers are left out.
+    ``is_newborn`` says that it has begun a new, empty cluster: its answers are left out. ``refusal`` says at which
+    URL it is there but TLS fails, and why.
     """
 
     config: EtcdConfig | None = None
@@ -182,6 +183,7 @@ class MemberView:
     installed: str = ""
     live: LiveMember | None = None
     is_newborn: bool = False
+    refusal: str = ""
 
     @property
     def has_quorum(self) -> bool:

@@ -20,6 +20,7 @@ OVERRIDABLE = (
     "join-refused",
     "kubelet-down",
     "member-healthy",
+    "member-refuses",
     "missing-file",
     "missing-image",
     "newer-version",

@@ -95,7 +95,8 @@ def lost(snapshot: SnapshotFacts, views: Mapping[str, MasterView]) -> tuple[str,
     """What the cluster loses: everything since the snapshot was taken."""
     newest = max((view.member.revision for view in views.values()), default=0)
     if not newest:
-        return (f"everything written after revision {snapshot.revision}; no member answers, so the amount is unknown",)
+        why = "no member tells its revision" if any(it.member.live for it in views.values()) else "no member answers"
+        return (f"everything written after revision {snapshot.revision}; {why}, so the amount is unknown",)
     newer = max(0, newest - snapshot.revision)
     if newer >= AUTO_REVISIONS // 2:  # no cluster writes so much between a backup and its restore
         text = f"everything written after revision {snapshot.revision}; the live cluster is at {newest}"
@@ -107,7 +108,7 @@ def lost(snapshot: SnapshotFacts, views: Mapping[str, MasterView]) -> tuple[str,
 
 _AFTERWARDS = {
     "/calico": "restart calico-node and calico-kube-controllers",
-    "/cilium": "restart the cilium agents and cilium-operator",
+    "cilium": "restart the cilium agents and cilium-operator",
     "/coreos.com": "restart flannel on every node",
 }
 

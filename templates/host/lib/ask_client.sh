@@ -9,7 +9,15 @@ ask_client() {
     printf '%s\n' "$found"
 }
 # whether a quorum answers through the member: an alarm says nothing about that
-ask_health() { ask_client GET '/health?exclude=NOSPACE&exclude=CORRUPT'; }
+ask_health() {
+    health=$(ask_client GET '/health?exclude=NOSPACE&exclude=CORRUPT')
+    case $health in *'{"health":"false"}'*) # before 3.4.16 etcd excludes no alarm; a read needs a quorum, too
+        case $(fetch_s=2 && ask_client POST /v3/kv/range '{"key":"AA=="}') in *'"header"'*)
+            health=$(printf 'HTTP/1.0 200 OK\r\n\r\n{"health":"true"}') ;;
+        esac ;;
+    esac
+    printf '%s\n' "$health"
+}
 
 ask_kube_system() { # PREFIX: the namespace as the member's own store has it
     key=$(printf '%s/namespaces/kube-system' "$1" | base64 | tr -d '\n')

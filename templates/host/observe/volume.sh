@@ -16,6 +16,10 @@
 {% include "host/lib/ask_client.sh" %}
 {% include "host/lib/restore_tools.sh" %}
 {% include "host/lib/needs.sh" %}
+why_refused() { # URL ADDRESS CA CERT KEY: URL and curl's words, if a server is there and TLS fails (curl(1), exit codes)
+    words=$(fetch_s=1 && fetch GET "$1/version" "$2" "$3" "$4" "$5" 2>&1 >/dev/null)
+    case $?/$1 in 35/https:* | 5[126]/https:* | 60/https:*) echo "$1: $words" | head -n 1 ;; *) return 1 ;; esac
+}
 # A rename must stay on the disk where the data is: these are the paths behind symbolic links.
 real=$(readlink -f "$data") && data=$real
 found=$(for db in "$data"/member/snap/db "$data"/*/member/snap/db; do [ ! -e "$db" ] || echo "${db%/snap/db}"; done)
@@ -45,6 +49,7 @@ for file in "$peer_ca" "$peer_cert" "$peer_key" "$client_ca" "$client_cert" "$cl
 done | sort -u | fact missing_certificates
 # One that is silent is asked no second question: together they took longer than the whole look may.
 version=$(ask_peer /version)
+asked=$?
 printf %s "$version" | fact peer_version
 if [ -n "$version" ]; then
     ask_peer /members | fact peer_members
@@ -55,6 +60,11 @@ fi
 # too, it has had its time.
 serves=$([ -n "$version" ] || fetch_s=3; ask_client GET /version)
 [ -z "$serves" ] || ask_health | fact client_health
+if [ -z "$version" ]; then
+    [ "$asked" = 28 ] || why_refused "$peer_url" "$peer_address" "$peer_ca" "$peer_cert" "$peer_key" | fact refusal
+elif [ -z "$serves" ] && why_refused "$client_url" "$client_address" "$client_ca" "$peer_cert" "$peer_key" >/dev/null; then
+    why_refused "$client_url" "$client_address" "$client_ca" "$client_cert" "$client_key" | fact refusal
+fi
 ! command -v openssl >/dev/null || {
     certificate "$peer_cert" <"$peer_cert"
     [ "$peer_cert" = "$client_cert" ] || certificate "$client_cert" <"$client_cert"

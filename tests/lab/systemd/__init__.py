@@ -97,6 +97,17 @@ class Systemd:
         each(self.api_hosts(apart), self._serve)
         wait(lambda: self.is_healthy(apart), "a healthy cluster")
 
+    def leave_alone(self, master: Host) -> None:
+        """Make this master a new cluster without Kubernetes, with all of etcd's defaults."""
+        each(HOSTS, lambda host: self.lab.exec(host.name, ["sh", "-c", _STOP]))
+        self.lab.exec(master.name, ["chown", "etcd:", DATA])
+        self._put(master, "/etc/systemd/system/etcd.service", (HERE / "etcd.service").read_text())
+        self._put(master, "/etc/default/etcd", f"ETCD_DATA_DIR={DATA}/default\n")
+        self.lab.exec(master.name, ["sh", "-c", "systemctl daemon-reload && systemctl start etcd"])
+        document = yaml.safe_load(self.inventory.read_text())
+        document["masters"]["hosts"] = {master.name: document["masters"]["hosts"][master.name]}
+        self.inventory.write_text(yaml.safe_dump(document, sort_keys=False))
+
     def api_hosts(self, apart: bool) -> tuple[Host, ...]:
         return WORKERS if apart else MASTERS
 

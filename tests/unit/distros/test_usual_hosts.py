@@ -10,7 +10,9 @@ import pytest
 from orchestrator.core.checks.etcd import can_be_proven
 from orchestrator.core.checks.members import members_fit
 from orchestrator.core.hosts.etcd_config import EtcdConfig
-from orchestrator.core.hosts.network import api_addresses, peer_address
+from orchestrator.core.hosts.hostsfile import peer_names
+from orchestrator.core.hosts.network import api_addresses, peer_address, peer_addresses
+from orchestrator.core.model.step_name import PhaseName
 from orchestrator.distros.common import read_volume
 from orchestrator.distros.pod import Container
 from tests.unit.builders import altered, etcd_of, inventory, masters, plan
@@ -70,6 +72,41 @@ def test_a_script_that_forces_a_new_cluster(script: str, forces: bool) -> None:
     assert (container.settings.get("force-new-cluster") == "true") is forces
 
 
+@pytest.mark.parametrize(
+    "script",
+    [
+        'exec etcd --name "$NAME"',
+        "OWN=a; etcd --name=${OWN} >>/var/log/etcd.log",
+        "exec nice /bin/etcd --name ${UNSET:-a}",
+        'find /var/lib/etcd -name "*.tmp" -delete; exec etcd --name a; etcdctl member add --name b',
+        'set -- --name a; exec etcd "$@"',
+    ],
+)
+def test_a_script_names_the_member(script: str) -> None:
+    container = Container("etcd", "etcd:3.5", ("sh", "-c", script), {"NAME": "a"}, {}, {}, frozenset())
+    assert container.settings == {"name": "a"}
+
+
+def test_an_initial_cluster_that_a_loop_has_written() -> None:
+    assert configured("initial-cluster: a=https://etcd-a:2380,") == configured("")
+
+
+def test_a_host_with_two_kinds_of_addresses() -> None:
+    named, both = host().model_copy(update={"address": "master-1.example"}), ("fd00::11", "10.20.0.11")
+    view = altered(masters()["master-1"], own_addresses=frozenset(both), resolves={})
+    assert peer_addresses(named, view) == ("10.20.0.11", "fd00::11")
+    assert peer_addresses(named, altered(view, resolves={"etcd0.kublr.local": both})) == ("10.20.0.11",)
+
+
+def test_peer_names_that_lead_to_a_translating_gateway_stay() -> None:
+    private = (frozenset((f"192.168.0.{number}",)) for number in range(1, 4))
+    views = {name: altered(view, own_addresses=next(private)) for name, view in masters().items()}
+    made = plan(views=views)
+    resolve = made.phase(PhaseName.RESOLVE)
+    assert resolve and not resolve.steps
+    assert "peers" not in {finding.name for finding in made.findings}
+
+
 def test_red_hats_unit_starts_etcd_by_a_shell() -> None:
     script = r"GOMAXPROCS=$(nproc) /usr/bin/etcd --name=\"${ETCD_NAME}\" --data-dir=\"${ETCD_DATA_DIR}\""
     unit = told("/bin/bash", "-c", script, environment='as 1 "ETCD_NAME=master-1"')
@@ -81,6 +118,15 @@ def test_red_hats_unit_starts_etcd_by_a_shell() -> None:
 @pytest.mark.parametrize("script", ["ETCD_NAME=b /bin/etcd", "/bin/etcd --name=$(hostname)", "/bin/etcd; /bin/etcd"])
 def test_a_shell_that_does_more_is_refused(script: str) -> None:
     assert "not etcd itself" in fault(read(etcd_unit=told("/bin/bash", "-c", script)))
+
+
+def test_only_a_single_member_can_do_with_etcds_defaults() -> None:
+    view = read(etcd_environment_1="ETCD_DATA_DIR=/var/lib/etcd/default\n")
+    assert (etcd_of(view).peer_url, etcd_of(view).client_url) == ("http://localhost:2380", "http://localhost:2379")
+    assert peer_names({"master-1": host()}, {"master-1": view}) == {}, "nothing for the hosts file"
+    assert not list(members_fit(inventory(1, 0), {"master-1": view}))
+    found = members_fit(inventory(2, 0).leave_out(("master-2",)), {"master-1": view})
+    assert [it.what for it in found] == ["it advertises http://localhost:2380, which no peer reaches"]
 
 
 def test_a_member_that_joined_has_no_token() -> None:

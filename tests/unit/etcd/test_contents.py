@@ -91,10 +91,10 @@ def test_objects_of_cluster(prefix: str) -> None:
 def test_keys_of_others_are_counted_by_their_folder() -> None:
     """Calico and Cilium may keep theirs in the cluster's etcd: a restore takes them back, too."""
     reader = ContentsReader()
-    others = (b"/calico/resources/v3/a", b"/calico/ipam/v2/b", b"/cilium/state/c", b"compact_rev_key")
+    others = (b"/calico/resources/v3/a", b"/calico/ipam/v2/b", b"cilium/state/c", b"compact_rev_key")
     for key in (b"/registry/namespaces/kube-system", *others):
         reader.add(key, pair_of(key, b"", 1), 1)
-    assert reader.result().tenants == {"/calico": 2, "/cilium": 1}
+    assert reader.result().tenants == {"/calico": 2, "cilium": 1}
 
 
 def test_same_objects_as_json() -> None:

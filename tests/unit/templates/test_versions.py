@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import time
 from pathlib import Path
+from shutil import which
 
 import pytest
 
@@ -84,6 +85,18 @@ def test_alarm_of_the_snapshot_hides_no_quorum_and_is_cleared(host: FakeHost, tm
             cleared = host.act("api/clear-alarms.sh", member=host.member, **client_values(member.client_url))
             assert cleared.returncode == 0, cleared
         snapshots.put(member, "/registry/b", b"1")
+
+
+def test_alarm_hides_no_quorum_before_3_4_16(host: FakeHost, tmp_path: Path) -> None:
+    """A stand-in for these versions: 3.4.23 is not told which alarms to exclude."""
+    tools, (member,) = snapshots.tools_of("3.4.23"), snapshots.members("etcd0")
+    host.program("curl", f'for word; do shift; set -- "$@" "${{word%[?]exclude=*}}"; done; exec {which("curl")} "$@"')
+    with snapshots.running(member, tmp_path / "data", tools=tools):
+        snapshots.call(member, "maintenance/alarm", {"action": "ACTIVATE", "memberID": "1", "alarm": "NOSPACE"})
+        assert "false" in snapshots.request(member.client_port, "GET", "/health").body
+        where = volume_values(tmp_path / "data", tmp_path, member.peer_url, member.client_url)
+        live = parse_live(host.facts("observe/volume.sh", **where))
+    assert live and live.has_quorum
 
 
 @EVERY_VERSION

@@ -571,6 +571,11 @@ def test_a_member_that_answers_without_data_blocks_if_the_inventory_names_the_fo
     assert [it.name for it in found] == ["data-unused"] * is_named
 
 
+def test_data_that_was_written_beyond_the_calendar() -> None:
+    found = checks.check_all(inventory(), None, changed(data_written_s=10**12), frozenset(), AIDED)
+    assert any("last written at 9999-" in finding.what for finding in found)
+
+
 def test_a_member_that_runs_on_other_data_blocks() -> None:
     (finding,) = findings(changed(is_unused=True))
     assert (finding.name, finding.severity, finding.can_override) == ("data-unused", Severity.BLOCK, True)
