@@ -179,18 +179,19 @@ async def _left(cluster: Cluster, plan: Plan, views: Mapping[str, MasterView]) -
     left: dict[str, Left] = {}
     for host, here in found:
         first = left.get(host)
-        left[host] = Left(first.kept, (*first.paths, *here.paths), first.released) if first else here
+        left[host] = replace(first, paths=(*first.paths, *here.paths)) if first else here
     return left
 
 
-FACTS = {"observe/leftovers.sh": "kept made released"}
+FACTS = {"observe/leftovers.sh": "kept made missing released"}
 
 
 async def _left_on(cluster: Cluster, master: Master) -> tuple[str, Left]:
     """What they have left on one master. Raises UnreachableError."""
     wal = (master.kept_wal, master.staged_wal) if master.kept_wal else ()
     others = (master.tool, f"{master.folder}/etcd", master.staged, *wal)
-    values = {"state": master.state, "run": master.run, "data": master.etcd.data, "kept": master.kept, "others": others}
+    places = {"data": master.etcd.data, "member": master.etcd.member_path, "kept": master.kept}
+    values = {"state": master.state, "run": master.run, **places, "others": others}
     output = await cluster.look(master.name, Script(file="observe/leftovers.sh", values=values))
     if output.exit_code != 0:
         said = output.detail or output.stderr.decode("utf-8", "replace").strip()
@@ -201,6 +202,7 @@ async def _left_on(cluster: Cluster, master: Master) -> tuple[str, Left]:
         kept=facts.get("kept", "").strip(),
         paths=tuple((path, whole_number(kib) * 1024) for kib, _, path in lines),
         released="released" in facts,
+        is_missing="missing" in facts,
     )
 
 

@@ -60,6 +60,7 @@ CASES = {
     "compromised giver": "the middle master of a transfer sends other bytes, and tries its key for a command",
     "flooding master": "a master answers every command with bytes without end",
     **{f"data behind a link, {it}": "one master's data volume is a link to another disk" for it in ("aided", "manual")},
+    **{f"disk not mounted, {it}": "an empty filesystem hides one master's data disk" for it in ("aided", "manual")},
     **{f"hung {it}": f"SIGSTOP of {it} on one master, before `check`" for it in HUNG},
     "two laptops": "a second laptop wants to restore while the first is at it",
     "two laptops at once": "two laptops begin a restore at the same moment; later, two resume at the same moment",

@@ -124,6 +124,24 @@ def test_data_behind_a_link(scene: Scene, strategy: str, pausing: Path) -> None:
         record(name, "aborted after commit, restored, rolled back: exit 0 each", scene.ends_as_before())
 
 
+@pytest.mark.parametrize("strategy", ["aided", "manual"])
+def test_disk_is_not_mounted(scene: Scene, strategy: str, pausing: Path) -> None:
+    name, disk = f"disk not mounted, {strategy}", str(Path(DATA).parent)
+    abort = ("abort", "-i", pausing, "--confirm", "lab", "--volumes-done")
+    with case(name):
+        paused = scene.laptop.run(*scene.restore, "--strategy", strategy, "-i", pausing)
+        assert paused.code == 10, paused
+        scene.lab.exec(MIDDLE, ["mount", "-t", "tmpfs", "empty", disk])
+        try:
+            refused = scene.laptop.run(*abort)
+        finally:
+            scene.lab.exec(MIDDLE, ["umount", disk])
+        assert (refused.code, f"{MIDDLE}: the old data has disappeared" in refused.error) == (3, True), refused
+        aborted = scene.laptop.run(*abort)
+        assert aborted.code == 0, aborted
+        record(name, "abort: exit 3 with its name; mounted, aborted: exit 0", scene.ends_as_before())
+
+
 @pytest.mark.parametrize("what", HUNG)
 def test_hung_program_is_named(scene: Scene, what: str) -> None:
     name, programs = f"hung {what}", "|".join(HUNG[what])

@@ -127,6 +127,7 @@ WHAT_RUNS_LEAVE = {
     "all": MEMBER | OLD | IS_KEPT | STAGED | ASIDE | {f"{ITS_FOLDER}/claim.released": "x"},
     "a copy that died": MEMBER | {f"{ITS_KEPT}.part/snap/db": "o"},
     "set aside twice": MEMBER | ASIDE | {f"data/restore.db.kr-{UNDONE}-{RUN}": "x"},
+    "a disk that is not mounted": IS_KEPT,
     "no old data": {f"{ITS_FOLDER}/kept": "none\n"},
 }
 
@@ -137,6 +138,7 @@ def test_simulated_look_reports_leftovers_as_its_script(left: str, tmp_path: Pat
         "state": f"{tmp_path}/state",
         "run": UNDONE,
         "data": f"{tmp_path}/data",
+        "member": f"{tmp_path}/data/member",
         "kept": f"{tmp_path}/{ITS_KEPT}",
     }
     files = WHAT_RUNS_LEAVE[left]

@@ -27,6 +27,8 @@ async def made(world: World, host: SimHost, call: Call) -> int:
         call.say(fact("kept", "none\n"))
     elif disk.is_file(f"{own}/kept") and disk.is_folder(kept):
         call.say(fact("kept", "whole\n"))
+    elif disk.is_file(f"{own}/kept") and not disk.is_folder(call["member"]):
+        call.say(fact("missing", "yes\n"))
     if disk.is_file(f"{own}/claim.released"):
         call.say(fact("released", "yes\n"))
     parts = [path for path in disk.below(own) if path.startswith(f"{own}/snapshot.db.part.")]

@@ -14,7 +14,6 @@ PAGE = ROOT / "docs/troubleshooting.md"
 _NOT_LISTED = {"UsageError", "InterruptedRunError"}
 """They say completely what to type, or what the operator has done."""
 _ERRORS = set(re.findall(r"^class (\w+Error)\(", read(ROOT / "orchestrator/errors.py"), re.MULTILINE)) - _NOT_LISTED
-_REFUSAL = re.compile(r'refuse "([^"]+)"')
 _SHELL_VARIABLE = re.compile(r"\$\{[^}]+\}|\$\w+")
 _FEWEST_LETTERS = 8
 """Fewer are no words of ours: `f"{host}: {reason}"`."""
@@ -44,16 +43,17 @@ def of_python() -> Iterator[tuple[str, str]]:
                 yield "", words_of(node)
 
 
+def of_scripts(command: str) -> set[str]:
+    """Every text that the hosts' scripts give to that command."""
+    scripts = "\n".join(map(read, (ROOT / "templates/host").rglob("*.sh")))
+    return {_SHELL_VARIABLE.sub("…", text) for text in re.findall(f'{command} "([^"]+)"', scripts)}
+
+
 TEXTS = {
     (name, text.replace("\n", " ")) for name, text in of_python() if len(re.findall("[a-z]", text)) >= _FEWEST_LETTERS
 }
-OF_SCRIPTS = [
-    _SHELL_VARIABLE.sub("…", found)
-    for path in sorted((ROOT / "templates/host").rglob("*.sh"))
-    for found in _REFUSAL.findall(read(path))
-]
-RAISED = sorted({text for name, text in TEXTS if name in _ERRORS} | set(OF_SCRIPTS))
-EVERYTHING = "\n".join(sorted({text for _, text in TEXTS} | set(OF_SCRIPTS)))
+RAISED = sorted({text for name, text in TEXTS if name in _ERRORS} | of_scripts("refuse"))
+EVERYTHING = "\n".join(sorted({text for _, text in TEXTS} | of_scripts("refuse") | of_scripts("echo")))
 LISTED = [
     code.strip()
     for row in re.findall(r"^\| (`.+?) \| ", read(PAGE), re.MULTILINE)

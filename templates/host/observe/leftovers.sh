@@ -1,7 +1,10 @@
 # What that run has left on this host. Changes nothing.
-# values: state run data kept others...
+# values: state run data member kept others...
 #   others   paths that it may have made besides
 {% include "host/lib/facts.sh" %}
+{% include "host/lib/old_data.sh" %}
+undone=$run
+finds_old_data "$state" >/dev/null || echo yes | fact missing
 if [ "$(cat "$state/$run/kept" 2>/dev/null)" = none ]; then
     echo none
 elif [ -e "$state/$run/kept" ] && [ -d "$kept" ]; then

@@ -55,6 +55,12 @@ def places(host: FakeHost) -> dict[str, object]:
     return {"member": host.member, "kept": host.root / f"data.kr-{host.run}", "undone": host.run}
 
 
+def leftovers(host: FakeHost) -> dict[str, str]:
+    data = host.root / "data"
+    values = {"data": data, "member": host.member, "kept": f"{data}.kr-{host.run}"}
+    return host.facts("observe/leftovers.sh", state=host.state, run=host.run, **values)
+
+
 def is_untouched(back: FakeHost, host: FakeHost) -> Ended:
     return back.look("commit/is_untouched.sh", **places(host), state=host.state, data=host.root / "data")
 
@@ -188,10 +194,15 @@ def test_the_old_data_itself_comes_back(host: FakeHost, back: FakeHost, died_aft
 
 def test_nothing_counts_as_put_back_while_the_disk_is_not_mounted(host: FakeHost, back: FakeHost) -> None:
     path = kept(host)
+    assert "missing" not in leftovers(host)
     for folder in (path, host.member):
         shutil.rmtree(folder)
+    assert "missing" in leftovers(host)
     refused = (unschedule(back, host), back.act("commit/putback.sh", **places(host)), is_untouched(back, host))
     assert [(it.returncode, "is its disk mounted?" in it.stdout) for it in refused] == [(3, True), (3, True), (1, True)]
+    host.member.mkdir()  # the way out if the disk is lost
+    assert "missing" not in leftovers(host)
+    assert is_untouched(back, host).returncode == 0
 
 
 def test_nothing_is_put_back_on_a_host_that_is_not_held(host: FakeHost, back: FakeHost) -> None:
@@ -291,9 +302,7 @@ def test_what_a_run_has_left_is_told_with_its_size(host: FakeHost) -> None:
     data.mkdir()
     (data / f"restore.db.kr-{host.run}").write_bytes(b"x")
     (data / f"restore.db.kr-{OTHER_RUN}").write_bytes(b"x")
-    facts = host.facts(
-        "observe/leftovers.sh", state=host.state, run=host.run, data=data, kept=host.root / f"data.kr-{host.run}"
-    )
+    facts = leftovers(host)
     assert {line.split("\t")[1] for line in facts["made"].splitlines()} == {
         str(host.folder / "snapshot.db"),
         str(data / f"restore.db.kr-{host.run}"),

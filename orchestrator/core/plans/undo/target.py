@@ -28,11 +28,13 @@ from orchestrator.errors import RefusedError, ours
 @dataclass(frozen=True, slots=True)
 class Left:
     """What a run has left on one master. ``kept`` describes the old data: `whole`, `none` (there was none) or empty
-    (gone). ``paths`` are the paths that `finish` removes, with their bytes."""
+    (gone). ``paths`` are the paths that `finish` removes, with their bytes. ``is_missing``: the run found old
+    data, and now it is neither in its place nor where the run keeps it."""
 
     kept: str = ""
     paths: tuple[tuple[str, int], ...] = ()
     released: bool = False
+    is_missing: bool = False
 
 
 @dataclass(frozen=True, slots=True)

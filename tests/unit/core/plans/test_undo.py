@@ -133,6 +133,12 @@ def test_an_abort_never_touches_the_old_data() -> None:
     assert removed == (f"/var/lib/orchestrator/{RUN}/snapshot.db",)
 
 
+def test_an_abort_takes_nothing_over_while_a_disk_is_not_mounted() -> None:
+    run = undone("stop.hold", "keep.copy")
+    with pytest.raises(RefusedError, match=r"master-2: the old data has disappeared .* --without master-2"):
+        abort.abort(replace(run, left={**run.left, "master-2": Left(is_missing=True)}))
+
+
 def test_an_abort_after_a_start_is_refused() -> None:
     with pytest.raises(RefusedError, match="is past its point of no return") as refused:
         abort.abort(undone(*STARTED))
