@@ -18,6 +18,9 @@ _ALONE = frozenset(("-d", "--detach", "-i", "--interactive", "-t", "--tty", "-it
 """Options of `docker run` without a value."""
 _PLAIN = re.compile(r"""(?:GOMAXPROCS=\$\(nproc\) +)?(?:exec +)?(/[\w/.,:=@%+"' \[\]-]*)""")
 """One program with arguments in which a shell expands nothing."""
+_SUBSTITUTION = re.compile(r"\$\([^()]*\)")
+_SEPARATORS, _MASKS = " ;&|()", "\ue000\ue001\ue002\ue003\ue004\ue005"
+"""Characters that end a word, and private ones that stand for them within `$(...)`."""
 _VARIABLE = re.compile(r"\$(?:(\w+)|\{(\w+)(?::-([^${}]*))?\})")
 
 
@@ -66,11 +69,18 @@ def script_of(words: Sequence[str]) -> tuple[str, ...]:
 
 def assigned(script: Sequence[str]) -> Iterator[tuple[str, str]]:
     """The variables that a script sets to plain text. None if it has branches: nobody knows which of them it takes."""
-    lines = " ".join(script).replace("&& ;", "&&").strip("; ").split(" ; ")
+    lines = [tuple(words) for is_end, words in groupby(script, ";".__eq__) if not is_end]
     may_skip = any("&&" in line for line in lines[:-1])  # in the last one, etcd is skipped, too
     if _BRANCHES.isdisjoint(script) and not may_skip:
         pairs = (word.partition("=") for word in script)
         yield from ((name, value) for name, equals, value in pairs if equals and not {"$", "`"} & set(value))
+
+
+def variables_of(script: Sequence[str], environment: Mapping[str, str]) -> dict[str, str]:
+    """The variables that a script's commands see. One whose value only the shell knows stands for itself: `$NAME`."""
+    known, pairs = dict(assigned(script)), (word.partition("=") for word in script)
+    last = {name: value if known.get(name) == value else f"${name}" for name, equals, value in pairs if equals}
+    return {**environment, **last}
 
 
 def commands(script: Sequence[str]) -> Iterator[tuple[str, ...]]:
@@ -88,12 +98,14 @@ def expanded(word: str, variables: Mapping[str, str], expansions: Expansions) ->
 
 
 def shell_words(text: str) -> tuple[str, ...]:
-    """Split a shell script into words; variables stay. The end of a line is the word `;`."""
-    text = re.sub(r"(^|\s)#.*", "", text.replace("\\\n", " ")).replace("\n", " ; ")
-    split = shlex.shlex(text, posix=True, punctuation_chars=";&|()")
+    """Split a shell script into words; variables and `$(...)` stay. A line that ends a command ends in `;`."""
+    text = re.sub(r"(^|\s)#.*", "", text.replace("\\\n", " "))
+    text = re.sub(r"(&&|\|)\s+", r"\1 ", text).replace("\n", " ; ")
+    masked = _SUBSTITUTION.sub(lambda found: found[0].translate(str.maketrans(_SEPARATORS, _MASKS)), text)
+    split = shlex.shlex(masked, posix=True, punctuation_chars=";&|()")
     split.whitespace_split, split.commenters = True, ""
     try:
-        return tuple(split)
+        return tuple(word.translate(str.maketrans(_MASKS, _SEPARATORS)) for word in split)
     except ValueError:  # an open quote
         return tuple(text.split())
 

@@ -43,8 +43,8 @@ FACTS = {
 
 _UNIT = re.compile(r"[\w:.\\@-]+", re.ASCII)
 """Units are named in commands for the operator."""
-_OWNER = re.compile(r"[0-9]{1,10}:[0-9]{1,10} [0-7]{1,4} [!-~]{1,500}")
-"""A master without data gets that of the others."""
+_OWNER = re.compile(r"([0-9]{1,10}:[0-9]{1,10} [0-7]{1,4})(?: (\w{1,99}:[!-~]{1,400})| .*)?", re.ASCII)
+"""`UID:GID MODE LABEL` of a member's data. It reaches other hosts: a master without data takes it from its peers."""
 _RUNTIMES = ("docker", "containerd", "crio")
 _SECONDS = re.compile(r"-?[0-9]{1,12}")
 
@@ -115,6 +115,7 @@ def read_volume(view: MasterView, facts: dict[str, str]) -> MasterView:
     inodes = facts.get("data_inodes", "").split()
     counts_inodes = len(inodes) > 3 and inodes[1] != "0"  # btrfs has no limit, and says 0 of 0
     kib = facts.get("data_kib", "").split()
+    owner = _OWNER.fullmatch(facts.get("owner", "").strip())
     volume = VolumeView(
         data_disk=parse_disk(facts.get("data_disk", "")),
         free_inodes=whole_number(inodes[3], None) if counts_inodes else None,
@@ -127,7 +128,7 @@ def read_volume(view: MasterView, facts: dict[str, str]) -> MasterView:
         data_entries=tuple(facts.get("data_entries", "").splitlines()),
         member_links=tuple(facts.get("member_links", "").splitlines()),
         wal_disk=parse_disk(facts.get("wal_disk", "")),
-        owner=found[0] if (found := _OWNER.fullmatch(facts.get("owner", "").strip())) else "",
+        owner=f"{owner[1]} {owner[2] or '?'}" if owner else "",
         mounts_within=tuple(facts.get("mounts_within", "").splitlines()),
     )
     member = replace(

@@ -14,7 +14,17 @@ from dataclasses import dataclass
 from typing import Any
 
 from orchestrator.core.hosts.static_pods import Part
-from orchestrator.distros.command import SHELLS, Expansions, assigned, commands, expanded, on_host, programs, script_of
+from orchestrator.distros.command import (
+    SHELLS,
+    Expansions,
+    assigned,
+    commands,
+    expanded,
+    on_host,
+    programs,
+    script_of,
+    variables_of,
+)
 from orchestrator.distros.host_yaml import read_documents
 from orchestrator.distros.settings import SettingsError, Words, environment_settings, flag_settings, flags
 
@@ -46,10 +56,14 @@ class Container:
         script = script_of(self.words)
         if not script:
             return flags(self.words)
-        own = [command for command in commands(script) if {"set", *_PARTS}.intersection(programs(command))]
-        variables, expansions = {**self.environment, **dict(assigned(script))}, Expansions()
-        found = (flag for command in own or (script,) for flag in flags(command))
-        return tuple((name, expanded(value, variables, expansions)) for name, value in found if name)
+        starts = [command for command in commands(script) if _PARTS.keys() & programs(command)]
+        arguments = [command for command in commands(script) if command[:2] == ("set", "--")]
+        own = (*arguments, *starts) if starts else (script,)
+        found = tuple((name, value) for command in own for name, value in flags(command) if name)
+        if {".", "source"}.intersection(programs(self.words)):  # that file may set any variable
+            return found
+        variables, expansions = variables_of(script, self.environment), Expansions()
+        return tuple((name, expanded(value, variables, expansions)) for name, value in found)
 
     @property
     def settings(self) -> dict[str, str]:

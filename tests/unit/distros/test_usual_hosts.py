@@ -87,6 +87,42 @@ def test_a_script_names_the_member(script: str) -> None:
     assert container.settings == {"name": "a"}
 
 
+@pytest.mark.parametrize(
+    "start",
+    [
+        "exec etcd --metrics=$(LEVEL)",
+        "etcd --listen-metrics-urls http://$(hostname -i | cut -f 1):2381",
+        "set -e; exec ionice -c2 etcd",
+        "set -e; /usr/local/bin/etcd-3.5.9",
+    ],
+)
+def test_no_flag_of_a_script_is_lost(start: str) -> None:
+    container = Container("etcd", "etcd:3.5", ("sh", "-c", f"{start} --wal-dir=/log"), {}, {}, {}, frozenset())
+    assert container.settings["wal-dir"] == "/log"
+
+
+@pytest.mark.parametrize(
+    "before", ["if [ -d /a ]; then D=/a; fi", "D=$(cat /a)", "D=/a; D=`cat /a`", ". /etc/default/etcd"]
+)
+@pytest.mark.parametrize("environment", [{}, {"D": "/b"}])
+def test_no_variable_of_a_script_is_guessed(before: str, environment: dict[str, str]) -> None:
+    words = ("sh", "-c", f"{before}; exec etcd --data-dir ${{D:-/c}}")
+    assert Container("etcd", "etcd:3.5", words, environment, {}, {}, frozenset()).settings["data-dir"].startswith("$")
+
+
+@pytest.mark.parametrize(
+    ("said", "owner"),
+    [
+        ("0:0 700 system_u:object_r:var_lib_t:s0", "0:0 700 system_u:object_r:var_lib_t:s0"),
+        ("101:102 750 ?", "101:102 750 ?"),
+        ("101:102 750 unsupported on this system", "101:102 750 ?"),
+        ("root 700 ?", ""),
+    ],
+)
+def test_the_owner_of_the_data_has_a_label_only_with_selinux(said: str, owner: str) -> None:
+    assert read_volume(read(), {"owner": said}).volume.owner == owner
+
+
 def test_an_initial_cluster_that_a_loop_has_written() -> None:
     assert configured("initial-cluster: a=https://etcd-a:2380,") == configured("")
 
