@@ -158,6 +158,20 @@ async def test_one_failed_master_can_be_resumed_or_undone(declared: Inventory, a
         assert tree(tmp_path / "master-2/etc").keys() == set()
 
 
+async def test_finished_run_cannot_be_undone(declared: Inventory, archive: str, tmp_path: Path) -> None:
+    """`finish` deletes the old files: a rollback would leave the master with neither."""
+    key = tmp_path / "master-1/etc/kubernetes/pki/ca.key"
+    key.write_text("renewed since then")
+    async with opened(declared) as cluster:
+        found = await plan_put_back(cluster, archive, INVENTORY)
+        assert found.plan is not None
+        await running.run_plan(cluster, found.plan)
+        await undo.carry_out(await undo.plan_undo(cluster, "finish", found.plan.run))
+        with pytest.raises(RefusedError, match="is finished: its old files on master-1 are deleted"):
+            await undo.plan_undo(cluster, "rollback", found.plan.run)
+    assert key.read_text() == "SECRET of all"
+
+
 async def _refuse(plan: Plan) -> None:
     raise AssertionError("this laptop knows the plan")
 

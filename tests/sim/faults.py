@@ -73,6 +73,7 @@ OUTSIDE_THE_PLAN = (
     "claim/end_heartbeat.sh",
     "observe/head.sh",
     "observe/host.sh",
+    "observe/is_finished.sh",
     "observe/leftovers.sh",
     "observe/run.sh",
 )

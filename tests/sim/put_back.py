@@ -120,6 +120,10 @@ async def is_old(world: World, host: SimHost, call: Call) -> int:
     return 1 if any(host.disk.is_file(_old_of(path, undone)) for path in paths) else 0
 
 
+async def is_finished(world: World, host: SimHost, call: Call) -> int:
+    return 0 if host.disk.is_file(f"{call['state']}/{call['run']}/finished") else 1
+
+
 PUT_BACK_ACTS: dict[str, Program] = {
     "commit/files.sh": write,
     "commit/old-files.sh": put_old,
@@ -128,5 +132,6 @@ PUT_BACK_ACTS: dict[str, Program] = {
 PUT_BACK_LOOKS: dict[str, Program] = {
     "commit/is_in_place.sh": is_in_place,
     "commit/is_old_files.sh": is_old,
+    "observe/is_finished.sh": is_finished,
     "stage/is_unpacked.sh": is_unpacked,
 }

@@ -1,7 +1,8 @@
-"""A master that does not answer stops neither `backup` nor `salvage`, and both name it."""
+"""A master that does not answer stops neither `backup` nor `salvage`, but `schedule`. All name it."""
 
 from __future__ import annotations
 
+from dataclasses import replace
 from pathlib import Path
 from typing import cast
 
@@ -14,15 +15,17 @@ from orchestrator.adapters.stores.packed import Packing
 from orchestrator.app.backups import back_up
 from orchestrator.app.cluster import Cluster
 from orchestrator.app.salvage import salvage
+from orchestrator.app.schedules import plan_schedule
 from orchestrator.core.model.outcome import Command, Failure, Output
 from orchestrator.core.report.json_output import salvage_json
 from orchestrator.core.snapshots.backups import describe_backup
 from orchestrator.core.snapshots.salvage import salvage_lines
 from orchestrator.distros import KUBLR
-from orchestrator.errors import OrchestratorError
+from orchestrator.errors import OrchestratorError, UnreachableError
 from orchestrator.ports import Remote
 from tests.facts_text import facts_text
 from tests.unit import builders
+from tests.unit.distros.recordings import recorded
 
 
 class Master:
@@ -53,6 +56,18 @@ async def test_backup_goes_on_with_the_others(tmp_path: Path) -> None:
     store = BackupFolder(tmp_path)
     with pytest.raises(OrchestratorError, match=r"backup failed: .*I/O error; master-3: no answer: login refused"):
         await back_up(cluster(), store, store.spool, every=False, most=None, days=None, packing=Packing())
+
+
+async def test_no_schedule_is_planned_without_the_present_one() -> None:
+    class NoTimers:
+        async def look(self, command: Command) -> Output:
+            if command.argv[0] == "observe/timer.sh":
+                return Output(None, failure=Failure.TIMEOUT, detail="no answer in time")
+            return Output(0, facts_text(recorded("master")).encode())
+
+    alone = replace(cluster(), inventory=builders.inventory(1, 0), opened={"master-1": cast(Remote, NoTimers())})
+    with pytest.raises(UnreachableError, match=r"(?s)cannot read the schedule.*master-1: no answer in time"):
+        await plan_schedule(alone, None, Path("prod-1.yml"))
 
 
 def test_result_of_salvage_names_who_was_not_asked() -> None:

@@ -44,6 +44,10 @@ def test_table(printed: Printed) -> None:
     assert_golden("fleet.txt", table + printed(print_lines, (fleet_footer(found),), width=120))
 
 
+def test_a_cluster_that_says_nothing_has_its_row() -> None:
+    assert list(fleet_rows([result("prod-1", "", 1)]))[1] == ("prod-1", Verdict.FAILED, "", "")
+
+
 def test_exit_codes_make_the_verdict() -> None:
     """A blocked, halted or unproven cluster has answered; one that nobody could ask has not."""
     assert {code: verdict_of(code) for code in (0, 1, 3, 4, 10, 11, 12, 20, 64)} == {
