@@ -13,7 +13,7 @@ from orchestrator.errors import UsageError
 T = TypeVar("T")
 _UNITS = ("B", "KiB", "MiB", "GiB", "TiB")
 _MOST_NAMES = 6
-_LAST_S = 253_402_300_799
+_END_OF_9999_S = 253_402_300_799
 _NAMED = {"\n": "\\n", "\t": "\\t", "'": "\\'", "\\": "\\\\"}
 
 
@@ -37,8 +37,8 @@ def duration(seconds: float) -> str:
 
 
 def at_utc(seconds: float) -> str:
-    """Format a moment in seconds since 1970: `2026-11-22T03:10:07Z`. Whatever a host says, at most in 9999."""
-    return datetime.fromtimestamp(max(0, min(seconds, _LAST_S)), UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
+    """Format a moment in seconds since 1970: `2026-11-22T03:10:07Z`. A later year than 9999 shows as 9999."""
+    return datetime.fromtimestamp(max(0, min(seconds, _END_OF_9999_S)), UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
 
 
 def rate_of(text: str) -> float:

@@ -23,7 +23,7 @@ _SWEEPER = 'read -r _ || command -p rm -rf -- "$1"'
 
 
 def private_file(path: Path) -> BinaryIO:
-    """Open a new file that only its owner can read. What has that name may be another user's, or a link: it goes."""
+    """Open a new file that only its owner can read. An old one is deleted: it may be a link, or another user's."""
     path.unlink(missing_ok=True)
     return os.fdopen(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb")
 

@@ -24,7 +24,8 @@ FOLDER = "by-hand"
 BEGIN, END = "# Begin of the files", "# End of the files"
 _TOOLS = {"step": "by-hand/step.sh", "check": "by-hand/check.sh", "act.sh": "act.sh"}
 _UNSAFE = re.compile(rf"[^\t\n -~]|^(?:{BEGIN}|{END}| *```)", re.MULTILINE)
-"""A shell drops a NUL before it looks for the end of a here-document."""
+"""Text that could end a here-document, the block or its fence. Control characters count: a shell drops a NUL before
+it looks for the end."""
 
 
 def folder_of(plan: Plan, host: str) -> str:
@@ -80,8 +81,8 @@ def _folders(names: Mapping[str, str]) -> str:
 
 
 def _written(name: str, text: str) -> str:
-    """The lines that write a file with that text, byte for byte. A text may have a host's words, and all hosts run
-    these lines: one that could end its here-document, the block or its fence is written in base64."""
+    """The lines that write a file with that text, byte for byte. All hosts run them, and the text may have one host's
+    words: so unsafe text is written in base64."""
     if _UNSAFE.search(text):
         return f"base64 -d >{shlex.quote(name)} <<'END'\n{base64.encodebytes(text.encode()).decode()}END"
     end = "END"

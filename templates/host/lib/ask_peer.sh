@@ -7,9 +7,9 @@ ask_peer() (
     ask_at() { fetch GET "$peer_url$path" "$1" "$peer_ca" "$peer_cert" "$peer_key" "$body" 2>/dev/null; }
     said=$(ask_at "$peer_address")
     code=$?
-    case $said/$code/$peer_address/$peer_url in
-    /7/* | /28/*) ;; # nobody listens, or it is silent
-    /*/127.0.0.1/https://*)
+    [ -n "$said" ] || case $code/$peer_address/$peer_url in
+    7/* | 28/*) ;; # nobody listens, or it is silent
+    */127.0.0.1/https://*)
         name=${peer_url#https://} && name=${name%:*} && name=${name#\[}
         said=$(ask_at "${name%\]}")
         [ -z "$said" ] || code=0

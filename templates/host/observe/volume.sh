@@ -60,6 +60,7 @@ fi
 # too, it has had its time.
 serves=$([ -n "$version" ] || fetch_s=3; ask_client GET /version)
 [ -z "$serves" ] || ask_health | fact client_health
+# ask_client tries two certificates: the client port refuses only if it takes neither.
 if [ -z "$version" ]; then
     [ "$asked" = 28 ] || why_refused "$peer_url" "$peer_address" "$peer_ca" "$peer_cert" "$peer_key" | fact refusal
 elif [ -z "$serves" ] && why_refused "$client_url" "$client_address" "$client_ca" "$peer_cert" "$peer_key" >/dev/null; then
