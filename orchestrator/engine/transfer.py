@@ -25,6 +25,7 @@ ASKING_S = 10.0
 WATCH_S = 1.0
 STILL_S = 60.0
 """After this time without bytes a chain is ended: the host that should send hangs."""
+_NOTHING_INTACT = "nothing intact has arrived"
 
 
 @dataclass(slots=True)
@@ -98,13 +99,14 @@ class Transfer:
         if host not in self.whole:
             self.load = replace(self.load, paths={**self.load.paths, host: path})
         last: Waiting | None = None
-        empty_tries = 0
+        fruitless: list[str] = []  # the givers of the latest tries, if they had the file and nothing has arrived
         for _ in range(MOST_TRIES):
             received = await self._ask(host)
             if isinstance(received, int):
-                empty_tries = empty_tries + 1 if last and last.giver in self.whole and received <= last.have else 0
-                if last and empty_tries > 1:  # one such try may be the fault of the laptop's line
-                    self.give_up(last.giver, host, "nothing intact has arrived")
+                is_empty = last and last.giver in self.whole and received <= last.have
+                fruitless = [*fruitless, last.giver] if last and is_empty else []
+                if last and len(fruitless) > 1:  # one such try may be the fault of the laptop's line
+                    self.give_up(last.giver, host, _NOTHING_INTACT)
                     self.bad |= {link for link in self.relay.pairs if link[0] == last.giver}
                 last = self._queue(host, received, moved)
                 outcome = await last.ended
@@ -114,6 +116,9 @@ class Transfer:
                 outcome = received
             if outcome.ended is Ended.DONE:
                 self.has_it(host, path)
+                for giver in fruitless:
+                    if last and giver != last.giver:  # it had no second try, and would go unnamed
+                        self.give_up(giver, host, _NOTHING_INTACT)
             self._soon()
             return outcome
         giver = last.giver if last and last.giver else "this laptop"

@@ -244,6 +244,15 @@ async def test_hostile_giver_is_named_and_passed_by(site: Site, gives: str, monk
     assert len([note for note in site.notes if note.startswith("one cannot send it to two: ")]) == 1, site.notes
 
 
+async def test_hostile_giver_is_named_also_if_another_takes_over_at_once(site: Site) -> None:
+    path = text(site.folder / "source", 3_000_000)
+    ends_last = 'adopt() { sleep 1 && mv "$6" "$4" && echo whole; }'
+    site.hostile["two"] = f"{GIVERS['other bytes']}\n{ends_last}"
+    await site.bring(site.transfers(relay=Relay(packing=Packing.NONE, links=site.links)), FileSource(path))
+    assert whole(site, path)
+    assert site.notes == ["two cannot send it to three: nothing intact has arrived"]
+
+
 @pytest.mark.parametrize("flood", ["yes >&2", "cat /dev/zero"])
 async def test_host_that_floods_a_chain_holds_up_no_other(
     site: Site, flood: str, monkeypatch: pytest.MonkeyPatch
