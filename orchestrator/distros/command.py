@@ -5,9 +5,9 @@ from __future__ import annotations
 import posixpath
 import re
 import shlex
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from itertools import groupby, pairwise
+from itertools import groupby, pairwise, takewhile
 
 SHELLS = frozenset(("sh", "ash", "bash", "dash"))
 _STARTERS = frozenset(("busybox", "env", "exec", "go-runner", "hyperkube", "nice", "tini", "dumb-init"))
@@ -70,7 +70,7 @@ def script_of(words: Sequence[str]) -> tuple[str, ...]:
 def assigned(script: Sequence[str]) -> Iterator[tuple[str, str]]:
     """The variables that a script sets to plain text. None if it has branches: nobody knows which of them it takes."""
     lines = [tuple(words) for is_end, words in groupby(script, ";".__eq__) if not is_end]
-    may_skip = any("&&" in line for line in lines[:-1])  # in the last one, etcd is skipped, too
+    may_skip = any("&&" in word for line in lines[:-1] for word in line)  # in the last one, etcd is skipped, too
     if _BRANCHES.isdisjoint(script) and not may_skip:
         pairs = (word.partition("=") for word in script)
         yield from ((name, value) for name, equals, value in pairs if equals and not {"$", "`"} & set(value))
@@ -78,9 +78,18 @@ def assigned(script: Sequence[str]) -> Iterator[tuple[str, str]]:
 
 def variables_of(script: Sequence[str], environment: Mapping[str, str]) -> dict[str, str]:
     """The variables that a script's commands see. One whose value only the shell knows stands for itself: `$NAME`."""
-    known, pairs = dict(assigned(script)), (word.partition("=") for word in script)
-    last = {name: value if known.get(name) == value else f"${name}" for name, equals, value in pairs if equals}
-    return {**environment, **last}
+    known, variables = dict(assigned(script)), dict(environment)
+    for name, _, value in (word.partition("=") for command in commands(script) for word in _assignments(command)):
+        found = _VARIABLE.fullmatch(value)
+        if not (found and name in found.groups()[:2] and variables.get(name)):  # NAME=${NAME:-DEFAULT} changes nothing
+            variables[name] = value if known.get(name) == value else f"${name}"
+    return variables
+
+
+def _assignments(command: Sequence[str]) -> Iterable[str]:
+    if command[0] in ("declare", "export", "local", "readonly"):
+        return (word for word in command if "=" in word)
+    return takewhile(lambda word: "=" in word, command)
 
 
 def commands(script: Sequence[str]) -> Iterator[tuple[str, ...]]:

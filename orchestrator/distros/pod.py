@@ -9,8 +9,9 @@ from __future__ import annotations
 import posixpath
 import re
 from collections import ChainMap
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from itertools import pairwise
 from typing import Any
 
 from orchestrator.core.hosts.static_pods import Part
@@ -33,9 +34,21 @@ ManifestError = SettingsError
 NAMESPACE = "kube-system"
 _MUST_EXIST = ("File", "Directory", "Socket", "CharDevice", "BlockDevice")  # Kubernetes, "Volumes", hostPath
 _REFERENCE = re.compile(r"\$\$|\$\(([^()]*)\)")
+_REDIRECTION = re.compile(r"[0-9]*[<>]")
 _PATH_MAX = 512
 """Every flag may repeat a volume's path."""
 _PARTS = {part.value: part for part in Part}
+
+
+def _own_commands(script: Sequence[str]) -> list[tuple[str, ...]]:
+    """The commands that set a script's arguments, and those that start a part of the control plane. If no name tells
+    which that is, it is the one behind `exec`, or else the last one with flags."""
+    every = list(commands(script))
+    arguments = [it for it in every if it[0] == "set" and {"--", "$@"}.intersection(it)]
+    named = [it for it in every if _PARTS.keys() & programs(it)]
+    execs = [at for at, pair in enumerate(pairwise(script)) if pair[0] == "exec" and not _REDIRECTION.match(pair[1])]
+    replacing = list(commands(script[execs[-1] :]))[:1] if execs else []
+    return arguments + (named or replacing or [it for it in every if flags(it)][-1:])
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,10 +69,7 @@ class Container:
         script = script_of(self.words)
         if not script:
             return flags(self.words)
-        starts = [command for command in commands(script) if _PARTS.keys() & programs(command)]
-        arguments = [command for command in commands(script) if command[:2] == ("set", "--")]
-        own = (*arguments, *starts) if starts else (script,)
-        found = tuple((name, value) for command in own for name, value in flags(command) if name)
+        found = tuple((name, value) for command in _own_commands(script) for name, value in flags(command) if name)
         if {".", "source"}.intersection(programs(self.words)):  # that file may set any variable
             return found
         variables, expansions = variables_of(script, self.environment), Expansions()

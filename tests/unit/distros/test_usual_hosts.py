@@ -64,6 +64,7 @@ def test_a_member_is_asked_where_it_listens_for_its_own_url(first: str) -> None:
         ("export ETCD_FORCE_NEW_CLUSTER=true\nexec etcd", True),
         ("if [ -e /again ]; then export ETCD_FORCE_NEW_CLUSTER=true; fi\nexec etcd", False),
         ("mkdir -p /d && export ETCD_FORCE_NEW_CLUSTER=true &&\n exec etcd\n", True),
+        ("(test -e /again)&& export ETCD_FORCE_NEW_CLUSTER=true\nexec etcd", False),
         ("[ -e /again ] && export ETCD_FORCE_NEW_CLUSTER=true\nexec etcd", False),
     ],
 )
@@ -80,6 +81,10 @@ def test_a_script_that_forces_a_new_cluster(script: str, forces: bool) -> None:
         "exec nice /bin/etcd --name ${UNSET:-a}",
         'find /var/lib/etcd -name "*.tmp" -delete; exec etcd --name a; etcdctl member add --name b',
         'set -- --name a; exec etcd "$@"',
+        'set -- --name a; find /d -name "*.tmp" -delete; exec $PROGRAM "$@"',
+        "set -e; export ETCD_NAME=a; find /d -name '*.tmp' -delete; exec /run.sh",
+        'echo "NAME=$NAME"; exec etcd --name $NAME',
+        "NAME=${NAME:-b}; exec etcd --name $NAME",
     ],
 )
 def test_a_script_names_the_member(script: str) -> None:
@@ -93,12 +98,18 @@ def test_a_script_names_the_member(script: str) -> None:
         "exec etcd --metrics=$(LEVEL)",
         "etcd --listen-metrics-urls http://$(hostname -i | cut -f 1):2381",
         "set -e; exec ionice -c2 etcd",
+        "exec 2>&1; set -e; cd /; ionice -c2 etcd",
         "set -e; /usr/local/bin/etcd-3.5.9",
     ],
 )
 def test_no_flag_of_a_script_is_lost(start: str) -> None:
     container = Container("etcd", "etcd:3.5", ("sh", "-c", f"{start} --wal-dir=/log"), {}, {}, {}, frozenset())
     assert container.settings["wal-dir"] == "/log"
+
+
+def test_a_script_collects_its_flags() -> None:
+    words = ("sh", "-c", 'set -- --name a; set "$@" --wal-dir=/log; exec etcd "$@"')
+    assert Container("etcd", "etcd:3.5", words, {}, {}, {}, frozenset()).settings == {"name": "a", "wal-dir": "/log"}
 
 
 @pytest.mark.parametrize(
