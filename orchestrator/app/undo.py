@@ -22,7 +22,7 @@ from orchestrator.core.model.plan import Phase, Plan
 from orchestrator.core.plans.leave_out import fit_quorum
 from orchestrator.core.plans.master import Master, masters_of
 from orchestrator.core.plans.undo import abort, finish, rollback, unlock
-from orchestrator.core.plans.undo.target import Left, Undone, lost_by_undo, seconds
+from orchestrator.core.plans.undo.target import Left, Undone, lost_by_undo, seconds, with_member_paths
 from orchestrator.core.runs.status import is_released
 from orchestrator.core.text import count, whole_number
 from orchestrator.core.timeouts import SETTLE_WAIT_S
@@ -132,6 +132,7 @@ async def _make(kind: Kind, known: Known, views: Mapping[str, MasterView], run: 
             raise RefusedError(f"run {plan.run} is still open", ours("resume", plan.run))
         return await plan_undo_put_back(cluster, kind, plan, views, run)
     _refuse_moved(plan, views)
+    views = with_member_paths(views, plan)
     undone = Undone(
         plan=plan,
         inventory=cluster.inventory,

@@ -159,6 +159,7 @@ class MasterFacts(Frozen):
     initial_cluster: dict[str, str]
     token: str
     data: str
+    member_path: str
     manifest_sha256: str
     units_sha256: str
     etcd_version: str = ""

@@ -37,6 +37,7 @@ def facts_of(inventory: Inventory, views: Mapping[str, MasterView]) -> tuple[Mas
                     initial_cluster=etcd.membership,
                     token=etcd.token,
                     data=etcd.data,
+                    member_path=etcd.member_path,
                     manifest_sha256=view.member.manifest_sha256,
                     units_sha256=view.machine.units_sha256,
                     etcd_version=view.member.version,

@@ -66,6 +66,7 @@ def held(
         initial_cluster={"etcd0": member.peer_url},
         token="etcd-cluster",
         data="/data",
+        member_path="/data/member",
         manifest_sha256="",
         units_sha256="",
     )

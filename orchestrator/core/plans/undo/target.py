@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from orchestrator.core import timeouts
 from orchestrator.core.hosts.distro import Distro
@@ -190,6 +190,17 @@ class Undone:
         seen = {fact.cluster_id for fact in self.plan.facts if fact.cluster_id}
         expect = {"cluster_id": seen.pop()} if old and len(seen) == 1 else {}
         return equal(masters, expect)
+
+
+def with_member_paths(views: Mapping[str, MasterView], plan: Plan) -> dict[str, MasterView]:
+    """The views, with the member folders that the run had found. A look finds none while the data is set aside."""
+    found = dict(views)
+    for fact in plan.facts:
+        view = views[fact.host]
+        if (etcd := view.member.config) and etcd.seeks_member:
+            member = replace(view.member, config=replace(etcd, member_path=fact.member_path))
+            found[fact.host] = replace(view, member=member)
+    return found
 
 
 def steps_of(phase: Phase, name: StepName, master: Master | ApiHost) -> tuple[Step, ...]:

@@ -8,7 +8,7 @@ from dataclasses import replace
 import pytest
 
 from orchestrator.core.hosts.distro import Distro
-from orchestrator.core.hosts.view import Claim, LiveMember
+from orchestrator.core.hosts.view import Claim, LiveMember, MasterView
 from orchestrator.core.inventory.declared import Restart, Volumes
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.outcome import ActRecord, ActState, Answer
@@ -17,7 +17,7 @@ from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.plans.join import Join
 from orchestrator.core.plans.leave_out import fit_quorum, leave_out
 from orchestrator.core.plans.undo import abort, finish, rollback, unlock
-from orchestrator.core.plans.undo.target import Left, Undone, lost_by_undo, seconds
+from orchestrator.core.plans.undo.target import Left, Undone, lost_by_undo, seconds, with_member_paths
 from orchestrator.core.proof.agreement import MemberAnswers, judge_equal
 from orchestrator.core.report.outlook import outlook
 from orchestrator.core.report.result import result_lines
@@ -27,7 +27,7 @@ from orchestrator.core.scripts import used_by
 from orchestrator.distros import KUBEADM, KUBLR
 from orchestrator.errors import RefusedError, ours
 from orchestrator.etcd.members import HashKv
-from tests.unit.builders import DATA, LAPTOP, RUN, altered, inventory, masters, plan, scripts
+from tests.unit.builders import DATA, LAPTOP, RUN, altered, etcd_of, inventory, masters, plan, scripts
 
 BACK = "20261122t040000z-aaaa"
 MASTERS = ("master-1", "master-2", "master-3")
@@ -137,6 +137,19 @@ def test_an_abort_takes_nothing_over_while_a_disk_is_not_mounted() -> None:
     run = undone("stop.hold", "keep.copy")
     with pytest.raises(RefusedError, match=r"master-2: the old data has disappeared .* --without master-2"):
         abort.abort(replace(run, left={**run.left, "master-2": Left(is_missing=True)}))
+
+
+def test_an_abort_puts_the_data_back_where_the_run_had_found_it() -> None:
+    def sought(path: str) -> dict[str, MasterView]:
+        views = masters().items()
+        return {
+            name: altered(it, config=replace(etcd_of(it), seeks_member=True, member_path=path)) for name, it in views
+        }
+
+    made = plan(views=sought(f"{DATA}/etcd0/member"))
+    run = replace(undone("stop.hold", "keep.copy"), plan=made, views=with_member_paths(sought(f"{DATA}/member"), made))
+    put_back = values(phase_of(abort.abort(run), PhaseName.COMMIT), "commit.putback")
+    assert {it["member"] for it in put_back.values()} == {f"{DATA}/etcd0/member"}
 
 
 def test_an_abort_after_a_start_is_refused() -> None:
