@@ -145,7 +145,8 @@ def test_a_reader_that_leaves_or_a_closed_stream_changes_no_exit_code(path: str,
 def test_nothing_is_cut_or_padded_off_a_terminal(folder: Path) -> None:
     """Whatever COLUMNS says: half a path beside the word `remove` would be copied."""
     narrow, wide = (typed("orchestrator snapshot inspect a.db", folder, COLUMNS=width) for width in ("40", "200"))
-    assert narrow.out == wide.out
+    age = re.compile(r"\w+ ago")  # a minute may end between the two
+    assert age.sub("", narrow.out) == age.sub("", wide.out)
     assert re.search(r"^ *sha256 +[0-9a-f]{64}$", narrow.out, re.MULTILINE)
     assert re.findall(r" +$", narrow.out, re.MULTILINE) == []
 
