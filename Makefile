@@ -8,8 +8,8 @@ export PYTHONWARNINGS := ignore:DSA is deprecated
 
 define HELP
 To develop:
-  make check           lint, types and the quick unit tests: at most a minute
-  make test            everything below up to lab-test: about 20 minutes on two cores, installs included
+  make check           lint, types and the quick unit tests: about three minutes on two cores
+  make test            everything below up to lab-test: about 30 minutes on two cores, installs included
   make lint            ruff, and what else reads the sources
   make types           mypy
   make unit            all unit tests; quick-unit leaves out slow ones

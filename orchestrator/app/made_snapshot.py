@@ -49,7 +49,7 @@ class Making:
         try:
             size_bytes, sha256 = await MasterSnapshot(self.remote, path, self.cluster.scripts).measure()
             spool.discard(name)  # of a master that was asked before
-            if why := spool.lacks_room(size_bytes):
+            if why := spool.why_no_room(size_bytes):
                 raise NoSnapshotError(f"its snapshot does not fit: {why}")
             received = await spool.receive(
                 name,

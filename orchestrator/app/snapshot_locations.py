@@ -90,7 +90,7 @@ async def fetch(location: Location, spool: Spool | None, reporter: Reporter, clu
     reporter.note(f"reading {location}: copied to this laptop once, and deleted afterwards")
     async with open_location(location, cluster) as stored:
         name, size_bytes = posixpath.basename(str(location)), await stored.size_bytes()
-        if why := spool.lacks_room(size_bytes):
+        if why := spool.why_no_room(size_bytes):
             raise UsageError(f"cannot copy {location}: {why}; set TMPDIR to a folder on a larger disk")
         moved = partial(_moved, reporter, size_bytes)
         await spool.receive(name, stored.chunks(), moved, size_bytes)

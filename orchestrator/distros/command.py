@@ -70,7 +70,7 @@ def script_of(words: Sequence[str]) -> tuple[str, ...]:
 def assigned(script: Sequence[str]) -> Iterator[tuple[str, str]]:
     """The variables that a script sets to plain text. None if it has branches: nobody knows which of them it takes."""
     lines = [tuple(words) for is_end, words in groupby(script, ";".__eq__) if not is_end]
-    may_skip = any("&&" in word for line in lines[:-1] for word in line)  # in the last one, etcd is skipped, too
+    may_skip = any("&&" in word for line in lines[:-1] for word in line)  # in the last line it skips etcd, too
     if _BRANCHES.isdisjoint(script) and not may_skip:
         pairs = (word.partition("=") for word in script)
         yield from ((name, value) for name, equals, value in pairs if equals and not {"$", "`"} & set(value))
@@ -81,7 +81,8 @@ def variables_of(script: Sequence[str], environment: Mapping[str, str]) -> dict[
     known, variables = dict(assigned(script)), dict(environment)
     for name, _, value in (word.partition("=") for command in commands(script) for word in _assignments(command)):
         found = _VARIABLE.fullmatch(value)
-        if not (found and name in found.groups()[:2] and variables.get(name)):  # NAME=${NAME:-DEFAULT} changes nothing
+        keeps_value = found and name in found.groups()[:2] and variables.get(name)  # as in NAME=${NAME:-DEFAULT}
+        if not keeps_value:
             variables[name] = value if known.get(name) == value else f"${name}"
     return variables
 
@@ -107,7 +108,7 @@ def expanded(word: str, variables: Mapping[str, str], expansions: Expansions) ->
 
 
 def shell_words(text: str) -> tuple[str, ...]:
-    """Split a shell script into words; variables and `$(...)` stay. A line that ends a command ends in `;`."""
+    """Split a shell script into words; variables and `$(...)` stay. A newline that ends a command is the word `;`."""
     text = re.sub(r"(^|\s)#.*", "", text.replace("\\\n", " "))
     text = re.sub(r"(&&|\|)\s+", r"\1 ", text).replace("\n", " ; ")
     masked = _SUBSTITUTION.sub(lambda found: found[0].translate(str.maketrans(_SEPARATORS, _MASKS)), text)

@@ -41,14 +41,14 @@ _PARTS = {part.value: part for part in Part}
 
 
 def _own_commands(script: Sequence[str]) -> list[tuple[str, ...]]:
-    """The commands that set a script's arguments, and those that start a part of the control plane. If no name tells
-    which that is, it is the one behind `exec`, or else the last one with flags."""
+    """The commands whose flags count: those that set the script's arguments, and the one that starts the program.
+    That one is known by the program's name; else it follows `exec`; else it is the last one with flags."""
     every = list(commands(script))
     arguments = [it for it in every if it[0] == "set" and {"--", "$@"}.intersection(it)]
     named = [it for it in every if _PARTS.keys() & programs(it)]
     execs = [at for at, pair in enumerate(pairwise(script)) if pair[0] == "exec" and not _REDIRECTION.match(pair[1])]
-    replacing = list(commands(script[execs[-1] :]))[:1] if execs else []
-    return arguments + (named or replacing or [it for it in every if flags(it)][-1:])
+    after_exec = list(commands(script[execs[-1] :]))[:1] if execs else []
+    return arguments + (named or after_exec or [it for it in every if flags(it)][-1:])
 
 
 @dataclass(frozen=True, slots=True)

@@ -99,15 +99,17 @@ class Transfer:
         if host not in self.whole:
             self.load = replace(self.load, paths={**self.load.paths, host: path})
         last: Waiting | None = None
-        fruitless: list[str] = []  # the givers of the latest tries, if they had the file and nothing has arrived
+        fruitless: list[str] = []  # for each of the latest tries that brought nothing, its giver
         for _ in range(MOST_TRIES):
             received = await self._ask(host)
             if isinstance(received, int):
-                is_empty = last and last.giver in self.whole and received <= last.have
-                fruitless = [*fruitless, last.giver] if last and is_empty else []
-                if last and len(fruitless) > 1:  # one such try may be the fault of the laptop's line
-                    self.give_up(last.giver, host, _NOTHING_INTACT)
-                    self.bad |= {link for link in self.relay.pairs if link[0] == last.giver}
+                if last and last.giver in self.whole and received <= last.have:
+                    fruitless.append(last.giver)
+                else:
+                    fruitless.clear()
+                if len(fruitless) > 1:  # one such try may be the fault of the laptop's line
+                    self.give_up(fruitless[-1], host, _NOTHING_INTACT)
+                    self.bad |= {link for link in self.relay.pairs if link[0] == fruitless[-1]}
                 last = self._queue(host, received, moved)
                 outcome = await last.ended
                 if outcome is None:

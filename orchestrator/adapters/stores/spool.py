@@ -42,7 +42,7 @@ class Spool:
         """Return the path of the bytes received so far, a name that is never taken for a backup."""
         return self.path / f"{name}.part"
 
-    def lacks_room(self, size_bytes: int) -> str:
+    def why_no_room(self, size_bytes: int) -> str:
         """Say why a file of that size does not fit; empty if it does."""
         free = shutil.disk_usage(self.path).free
         return f"it has {size(size_bytes)}, but {self.path} has {size(free)} free" if size_bytes > free else ""

@@ -51,7 +51,7 @@ def _mistaken_for(views: Mapping[str, MasterView], host: str, live: LiveMember) 
     """Another member that has this master's name or peer URL: a healthy one, or a second one. Empty if none has."""
     own, healthy = _names(views[host]), {name for it in carriers(views, host) for name in _names(views[it])}
     meant = [(key, *urls) for key, urls in live.members.items() if has_started(key, urls) and own & {key, *urls}]
-    meant.sort(key=lambda names: names[0] in own)  # the member of its own name is the failed one: name the other
+    meant.sort(key=lambda names: names[0] in own)  # the failed member last: the error names the other one
     return next((names[0] for names in meant if len(meant) > 1 or healthy.intersection(names)), "")
 
 

@@ -66,7 +66,7 @@ def _unreachable(
     view: MasterView, etcd: EtcdConfig, lives: Sequence[LiveMember], *, has_peers: bool
 ) -> Iterator[Finding]:
     """Blocks if a member advertises etcd's default, or an address that its host no longer has. etcd ignores that
-    setting once it has data, but a restore makes it the peer URL. Behind a translating gateway the lists agree."""
+    setting once it has data, but a restore makes it the peer URL. A gateway's address passes if peers list it."""
     address, own = name_of(etcd.peer_url), view.machine.own_addresses
     listed = {url for live in lives for url in live.members.get(etcd.member, ())}
     listed = listed or {etcd.initial_cluster.get(etcd.member, etcd.peer_url)}

@@ -45,7 +45,7 @@ def abort(undone: Undone) -> tuple[Phase, ...]:
 
 
 def _refuse_missing(undone: Undone) -> None:
-    """Raises RefusedError if old data is missing. Without its disk, the plan would keep wrong paths for good."""
+    """Raises RefusedError if old data is missing. A plan that is made without its disk has wrong paths."""
     for master in undone.masters:
         if undone.left[master.name].is_missing:
             raise RefusedError(

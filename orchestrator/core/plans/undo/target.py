@@ -28,8 +28,8 @@ from orchestrator.errors import RefusedError, ours
 @dataclass(frozen=True, slots=True)
 class Left:
     """What a run has left on one master. ``kept`` describes the old data: `whole`, `none` (there was none) or empty
-    (gone). ``paths`` are the paths that `finish` removes, with their bytes. ``is_missing``: the run found old
-    data, and now it is neither in its place nor where the run keeps it."""
+    (gone). ``paths`` are the paths that `finish` removes, with their bytes. ``is_missing`` says that the old
+    data is neither in its place nor set aside: its disk may not be mounted."""
 
     kept: str = ""
     paths: tuple[tuple[str, int], ...] = ()

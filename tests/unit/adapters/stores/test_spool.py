@@ -72,5 +72,5 @@ def test_a_planted_link_gets_no_secret(tmp_path: Path) -> None:
 
 
 def test_a_size_that_does_not_fit_is_known_before(tmp_path: Path) -> None:
-    assert Spool(tmp_path).lacks_room(1) == ""
-    assert f"but {tmp_path} has" in Spool(tmp_path).lacks_room(10**17)
+    assert Spool(tmp_path).why_no_room(1) == ""
+    assert f"but {tmp_path} has" in Spool(tmp_path).why_no_room(10**17)
