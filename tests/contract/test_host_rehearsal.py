@@ -7,9 +7,7 @@ import os
 import signal
 import subprocess
 import sys
-import time
-from collections.abc import Callable
-from contextlib import suppress
+from contextlib import AbstractContextManager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -17,8 +15,8 @@ import pytest
 
 from tests import snapshots
 from tests.contract.sshd import Sshd, login_name
+from tests.watching import WITHIN_S, started, wait_until
 
-WITHIN_S = 60.0
 MARKERS = {"attempt", "reserve", "steps"}
 """What stays on a host: a few lines about the last rehearsal."""
 
@@ -42,9 +40,8 @@ class Site:
     def run(self, *words: str | Path) -> subprocess.CompletedProcess[str]:
         return subprocess.run(self.argv(*words), env=self.environment, capture_output=True, text=True, check=False)
 
-    def begin(self, *words: str | Path) -> subprocess.Popen[bytes]:
-        nowhere = subprocess.DEVNULL
-        return subprocess.Popen(self.argv(*words), env=self.environment, stdout=nowhere, stderr=nowhere)
+    def begin(self, *words: str | Path) -> AbstractContextManager[subprocess.Popen[str]]:
+        return started(self.argv(*words), env=self.environment)
 
     @property
     def left(self) -> set[str]:
@@ -103,26 +100,24 @@ def test_silent_host_is_named(site: Site, path: Path) -> None:
 
 
 def test_interrupted_copy_is_deleted(site: Site, path: Path) -> None:
-    laptop = site.begin(path, "--etcd", snapshots.BINARIES)
-    wait_until(lambda: any(site.state.glob("rehearsal/snapshot.db.part.*")))
-    laptop.send_signal(signal.SIGINT)
-    assert laptop.wait(WITHIN_S) == 128 + signal.SIGINT
+    with site.begin(path, "--etcd", snapshots.BINARIES) as laptop:
+        wait_until(lambda: any(site.state.glob("rehearsal/snapshot.db.part.*")))
+        laptop.send_signal(signal.SIGINT)
+        assert laptop.wait(WITHIN_S) == 128 + signal.SIGINT
     wait_until(lambda: not site.left)
 
 
 def test_host_ends_alone_if_the_laptop_dies(site: Site, path: Path) -> None:
-    laptop = site.begin(path, "--etcd", snapshots.BINARIES)
-    wait_until((site.state / "rehearsal/throwaway").exists)
-    laptop.kill()
-    laptop.wait()
+    with site.begin(path, "--etcd", snapshots.BINARIES) as laptop:
+        wait_until((site.state / "rehearsal/throwaway").exists)
+        laptop.kill()
     wait_until(lambda: not site.left and not site.running())
 
 
 def test_next_rehearsal_removes_what_a_reboot_has_left(site: Site, path: Path) -> None:
-    laptop = site.begin(path, "--etcd", snapshots.BINARIES)
-    wait_until((site.state / "rehearsal/throwaway/peer:0").exists)
-    laptop.kill()
-    laptop.wait()
+    with site.begin(path, "--etcd", snapshots.BINARIES) as laptop:
+        wait_until((site.state / "rehearsal/throwaway/peer:0").exists)
+        laptop.kill()
     while running := site.running():
         for process in running:
             with suppress(ProcessLookupError):
@@ -130,10 +125,3 @@ def test_next_rehearsal_removes_what_a_reboot_has_left(site: Site, path: Path) -
     assert site.left == {"throwaway"}
     assert site.run(path).returncode == 3  # even one that is refused
     assert site.left == set()
-
-
-def wait_until(is_so: Callable[[], bool]) -> None:
-    until_s = time.monotonic() + WITHIN_S
-    while not is_so():
-        assert time.monotonic() < until_s
-        time.sleep(0.01)

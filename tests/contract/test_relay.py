@@ -32,6 +32,7 @@ from orchestrator.ports import Source
 from tests.contract.conftest import HASTE, TEXTS, host, inventory
 from tests.contract.sshd import Sshd, login_name
 from tests.contract.test_remote import until
+from tests.watching import command_lines, paths_below
 
 NAMES = ("one", "two", "three")
 RUN = f"run-{os.getpid()}"
@@ -137,7 +138,7 @@ async def site(request: pytest.FixtureRequest, servers: dict[str, Sshd], tmp_pat
 
 def leftovers(folder: Path) -> list[Path]:
     """Return files that no transfer may leave behind."""
-    found = [path for name in NAMES for path in (folder / name).rglob("*")]
+    found = [path for name in NAMES for path in paths_below(folder / name)]
     return [path for path in found if "relay." in str(path) or ".part" in str(path)] + [
         *Path("/run").glob(f"orchestrator-{RUN}-*")
     ]
@@ -329,7 +330,7 @@ async def test_slow_host_does_not_delay_others(site: Site, monkeypatch: pytest.M
     monkeypatch.setattr(chains, "LATE", 0.0)
 
     def stand_still() -> None:
-        (reader,) = (site.folder / "two").rglob("reader")
+        (reader,) = paths_below(site.folder / "two", "reader")
         os.kill(int(reader.read_text().split()[1]), signal.SIGSTOP)
 
     source = Counting(path, 10_000_000, stand_still)
@@ -388,7 +389,7 @@ async def test_byte_changed_on_one_host_does_not_reach_the_next(site: Site) -> N
     path = text(site.folder / "source", 30_000_000)
 
     def flip() -> None:
-        for part in (site.folder / "two").rglob("snapshot.db.part.*"):
+        for part in paths_below(site.folder / "two", "snapshot.db.part.*"):
             with part.open("r+b") as file:
                 file.seek(1000)
                 file.write(b"?!")
@@ -440,12 +441,4 @@ async def test_settle_removes_leftovers_of_crash(site: Site) -> None:
 
 def processes(*marks: str) -> list[str]:
     """Return the command lines of processes that belong to a transfer with one of these marks, without heartbeats."""
-    found = []
-    for path in Path("/proc").glob("[0-9]*/cmdline"):
-        try:
-            line = path.read_bytes().replace(b"\0", b" ").decode(errors="replace")
-        except OSError:
-            continue
-        if any(mark in line for mark in marks) and "-heartbeat" not in line:
-            found.append(line[-500:])
-    return found
+    return [line[-500:] for line in command_lines() if any(mark in line for mark in marks) and "-heartbeat" not in line]

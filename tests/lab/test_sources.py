@@ -9,12 +9,12 @@ import pytest
 
 from tests.contract.swift import Swift
 from tests.lab import truth
-from tests.lab.command_lines import overheard
 from tests.lab.hosts import MASTERS, WORKERS
 from tests.lab.lab import Lab
 from tests.lab.laptop import Laptop
 from tests.lab.scene import Scene, proof_of
 from tests.lab.truth import STATE
+from tests.watching import overheard
 
 pytestmark = pytest.mark.paths
 

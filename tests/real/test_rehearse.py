@@ -15,7 +15,8 @@ from tests.lab.laptop import Laptop
 from tests.real.build import Versions, build_kubernetes
 from tests.real.cluster import Real
 from tests.real.loopback import MANIFESTS, ControlPlane
-from tests.unit.cli.test_rehearse import environment, left, running, wait_until
+from tests.unit.cli.test_rehearse import environment, left
+from tests.watching import is_running, paths_below, started, wait_until
 
 PROGRAMS = build_kubernetes(Versions())
 SECRET = "MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5MDE="
@@ -81,12 +82,11 @@ def test_encrypted_objects_need_the_masters_configuration(folder: Path, tmp_path
 def test_nothing_is_left_if_the_command_is_killed(folder: Path, tmp_path: Path) -> None:
     home = tmp_path / "home"
     words = argv(folder, f"--encryption-config={folder}/encryption.yml")
-    process = subprocess.Popen(words, env=environment(home), stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
-    wait_until(lambda: any(home.rglob("apiserver.crt")))
-    process.kill()
-    process.wait()
+    with started(words, env=environment(home)) as process:
+        wait_until(lambda: paths_below(home, "apiserver.crt"))
+        process.kill()
     wait_until(lambda: not any(home.glob("orchestrator-*")))
-    wait_until(lambda: f"{folder}/encryption.yml" not in running() and str(home) not in running())
+    wait_until(lambda: not is_running(folder / "encryption.yml") and not is_running(home))
 
 
 def test_host_lists_every_object_with_its_own_api_server(folder: Path, real: Real, laptop: Laptop) -> None:

@@ -69,9 +69,9 @@ def end_descendants() -> None:
 def descendants(ancestor: int) -> set[int]:
     """Return the ids of all processes below ``ancestor``, including zombies."""
     parents: dict[int, int] = {}
-    for stat in Path("/proc").glob("[0-9]*/stat"):
+    for process in Path("/proc").glob("[0-9]*"):
         with contextlib.suppress(OSError):
-            parents[int(stat.parent.name)] = int(stat.read_text().rpartition(")")[2].split()[1])
+            parents[int(process.name)] = int((process / "stat").read_text().rpartition(")")[2].split()[1])
     found: set[int] = set()
     level = {ancestor}
     while level:

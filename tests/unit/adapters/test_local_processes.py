@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import os
 import signal
-import subprocess
 import sys
 import time
 from collections.abc import Callable
@@ -15,8 +14,7 @@ import pytest
 
 from orchestrator.adapters.local_processes import LocalProcesses
 from orchestrator.ports import LostWorkError
-
-WITHIN_S = 60.0
+from tests.watching import WITHIN_S, started, wait_until
 
 
 def shout(text: str) -> str:
@@ -89,15 +87,7 @@ async def test_cancelled_work_may_clean_up(tmp_path: Path) -> None:
 def test_work_ends_if_its_parent_is_killed(tmp_path: Path) -> None:
     state = tmp_path / "state"
     text = f"import asyncio, {__name__} as it; asyncio.run(it.do_one(it.hang, {str(state)!r}, 60))"
-    parent = subprocess.Popen([sys.executable, "-c", text])
-    wait_for(state, "begun")
-    parent.kill()
-    parent.wait()
-    wait_for(state, "cleaned up")
-
-
-def wait_for(path: Path, text: str) -> None:
-    until_s = time.monotonic() + WITHIN_S
-    while not path.exists() or path.read_text() != text:
-        assert time.monotonic() < until_s
-        time.sleep(0.05)
+    with started([sys.executable, "-c", text]) as parent:
+        wait_until(lambda: state.exists() and state.read_text() == "begun")
+        parent.kill()
+    wait_until(lambda: state.read_text() == "cleaned up")

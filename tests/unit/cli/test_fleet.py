@@ -17,7 +17,8 @@ import pytest
 from tests import snapshots
 from tests.fleets import backup_of, make_fleet
 from tests.unit.cli.test_json_documents import fits
-from tests.unit.cli.test_rehearse import environment, left, wait_until
+from tests.unit.cli.test_rehearse import environment, left
+from tests.watching import paths_below, started, wait_until
 
 
 @pytest.fixture(scope="module")
@@ -130,10 +131,10 @@ def test_backups_are_rehearsed_with_etcd(snapshot: Path, tmp_path: Path) -> None
 def test_ctrl_c_leaves_nothing(snapshot: Path, tmp_path: Path) -> None:
     file, home = make_fleet(tmp_path / "fleet", ("hung",), snapshot), tmp_path / "home"
     hang(file, "hung")
-    process = subprocess.Popen(argv("verify", file), env=environment(home), stderr=subprocess.PIPE, text=True)
-    wait_until(lambda: any(home.rglob("pipe.part")) or any(home.rglob("spool-*")))
-    process.send_signal(signal.SIGINT)
-    _, told = process.communicate()
+    with started(argv("verify", file), env=environment(home), stderr=subprocess.PIPE) as process:
+        wait_until(lambda: paths_below(home, "spool-*"))
+        process.send_signal(signal.SIGINT)
+        _, told = process.communicate()
     assert process.returncode == 128 + signal.SIGINT
     assert "error: interrupted" in told
     assert left(home) == []

@@ -15,7 +15,8 @@ from tests import snapshots
 from tests.dask_workers import Scheduler, dask_workers
 from tests.fleets import make_fleet
 from tests.unit.cli.test_fleet import argv
-from tests.unit.cli.test_rehearse import environment, left, wait_until
+from tests.unit.cli.test_rehearse import environment, left
+from tests.watching import started, wait_until
 
 CLUSTERS = 60
 """More than three workers do in the time that it takes to notice a lost one."""
@@ -57,9 +58,7 @@ def test_a_lost_worker_costs_no_cluster(
     action: str, words: tuple[str | Path, ...], fleet: Path, scheduler: Scheduler, tmp_path: Path
 ) -> None:
     typed = argv(action, fleet, "--scheduler", scheduler.address, "--json", *words)
-    with subprocess.Popen(
-        typed, env=scheduler.environment, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True
-    ) as process:
+    with started(typed, env=scheduler.environment, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as process:
         assert process.stdout
         assert process.stderr
         next(line for line in process.stderr if f"{CLUSTERS // 4}/{CLUSTERS}" in line)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import os
 import signal
 import subprocess
 import sys
@@ -19,8 +18,9 @@ from orchestrator.core.hosts.api_calls import Answer, Request
 from tests import snapshots
 from tests.kubernetes_objects import newer_bytes, object_bytes
 from tests.unit.adapters.test_age import make_age_key
-from tests.unit.cli.test_rehearse import environment, left, wait_until
+from tests.unit.cli.test_rehearse import environment, left
 from tests.unit.cli.test_snapshot import Ended, document, orchestrator
+from tests.watching import started, wait_until
 
 _WITH_EMPTY_CLUSTER = f"""
 from orchestrator.adapters import kubectl
@@ -140,9 +140,9 @@ def test_no_signal_leaves_a_decrypted_snapshot(path: Path, tmp_path: Path, numbe
     (tmp_path / "etcdutl").chmod(0o755)
     argv = [sys.executable, "-m", "orchestrator", "rehearse", str(file), f"--identity={key}", f"--etcd={tmp_path}"]
     without_nohup = partial(signal.signal, signal.SIGHUP, signal.SIG_DFL)
-    process = subprocess.Popen(argv, env=environment(home), stderr=subprocess.DEVNULL, preexec_fn=without_nohup)
-    wait_until(lambda: any(home.glob("*/begun")))
-    os.kill(process.pid, number)
-    assert process.wait() == (-number if number == signal.SIGKILL else 128 + number)
+    with started(argv, env=environment(home), preexec_fn=without_nohup) as process:
+        wait_until(lambda: any(home.glob("*/begun")))
+        process.send_signal(number)
+        assert process.wait() == (-number if number == signal.SIGKILL else 128 + number)
     wait_until(lambda: not any(home.glob("orchestrator-*")) and not any(home.glob("orchestrator/spool-*")))
     assert left(home) == []

@@ -6,14 +6,12 @@ import json
 import os
 import subprocess
 import sys
-import time
 from pathlib import Path
 
 import pytest
 
 from tests import snapshots
-
-WITHIN_S = 60.0
+from tests.watching import is_running, paths_below, started, wait_until
 
 
 def environment(home: Path) -> dict[str, str]:
@@ -27,7 +25,7 @@ def argv(*words: str | Path) -> list[str]:
 
 
 def left(home: Path) -> list[Path]:
-    return [path for path in home.rglob("*") if not path.is_dir() or path.name.startswith("orchestrator-")]
+    return [path for path in paths_below(home) if not path.is_dir() or path.name.startswith("orchestrator-")]
 
 
 @pytest.fixture(scope="module")
@@ -99,28 +97,8 @@ def test_programs_for_another_machine_are_refused(path: Path, tmp_path: Path) ->
 
 def test_nothing_is_left_if_the_command_is_killed(path: Path, tmp_path: Path) -> None:
     home = tmp_path / "home"
-    process = subprocess.Popen(argv(path), env=environment(home), stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
-    wait_until(lambda: any(home.rglob("peer:0")))
-    process.kill()
-    process.wait()
+    with started(argv(path), env=environment(home)) as process:
+        wait_until(lambda: paths_below(home, "peer:0"))
+        process.kill()
     wait_until(lambda: not any(home.glob("orchestrator-*")))
-    wait_until(lambda: str(home) not in running())
-
-
-def wait_until(is_so: object) -> None:
-    assert callable(is_so)
-    until_s = time.monotonic() + WITHIN_S
-    while not is_so():
-        assert time.monotonic() < until_s
-        time.sleep(0.02)
-
-
-def running() -> str:
-    """The arguments of all processes."""
-    found = []
-    for path in Path("/proc").glob("[0-9]*/cmdline"):
-        try:
-            found.append(path.read_bytes().replace(b"\0", b" ").decode("utf-8", "replace"))
-        except OSError:  # it has just ended
-            continue
-    return "\n".join(found)
+    wait_until(lambda: not is_running(home))

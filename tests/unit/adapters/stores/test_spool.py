@@ -10,7 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from orchestrator.adapters.stores.spool import Spool, passing_spool, private_file
-from tests.unit.cli.test_rehearse import wait_until
+from tests.watching import started, wait_until
 
 WAITS = """
 import sys, pathlib, time
@@ -36,19 +36,14 @@ def test_spool_that_a_power_cut_has_left_is_removed_by_next_command(tmp_path: Pa
 
 
 def test_spool_of_killed_command_is_removed(tmp_path: Path) -> None:
-    process = subprocess.Popen([sys.executable, "-c", WAITS, str(tmp_path)], stdout=subprocess.PIPE)
-    try:
+    with started([sys.executable, "-c", WAITS, tmp_path], stdout=subprocess.PIPE) as process:
         assert process.stdout
-        assert process.stdout.readline() == b"there\n"
+        assert process.stdout.readline() == "there\n"
         with passing_spool(tmp_path) as spool:
             others = [it for it in tmp_path.iterdir() if it != spool.path]
             assert len(others) == 1, "a living command's folder stays"
         process.send_signal(signal.SIGKILL)
-        process.wait()
-        wait_until(lambda: not any(tmp_path.iterdir()))
-    finally:
-        process.kill()
-        process.communicate()
+    wait_until(lambda: not any(tmp_path.iterdir()))
 
 
 def test_spools_that_begin_together_keep_their_files(tmp_path: Path) -> None:
