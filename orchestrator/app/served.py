@@ -8,9 +8,9 @@ from collections.abc import Mapping
 from orchestrator.app.cluster import Cluster
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.plan import Plan
-from orchestrator.core.proof.api_answers import ApiAnswers, api_looks, read_api
+from orchestrator.core.proof.api_answers import ApiAnswers, api_looks, read_api, without_watch
 from orchestrator.core.proof.old_pods import END_OLD_PODS, OldPods, find_old_pods, looks_at_pods, read_ages
-from orchestrator.core.proof.served import Served, judge_alive
+from orchestrator.core.proof.served import Served, judge_alive, judge_servers
 from orchestrator.core.text import count, few
 from orchestrator.core.timeouts import SERVED_POLL_S
 from orchestrator.errors import HaltedError, UnprovenError
@@ -26,12 +26,19 @@ async def ask_api_servers(
         return ()
     cluster.reporter.note("etcd is proven; asking the API servers what they serve")
     deadline = cluster.clock.monotonic() + wait_s
-    while True:
-        answers = await asyncio.gather(*(_ask(cluster, host, look) for host, look in looks.items()))
-        late = cluster.clock.monotonic() >= deadline or cluster.stop.requested
-        if late or not judge_alive(plan, answers, proof):
-            return tuple(answers)
+    answers = await _ask_all(cluster, looks)
+    while judge_alive(plan, answers, proof) and cluster.clock.monotonic() < deadline and not cluster.stop.requested:
         await cluster.clock.sleep(SERVED_POLL_S)
+        if judge_servers(plan, answers):
+            answers = await _ask_all(cluster, looks)
+        else:  # only controllers are missing, and a new watch would wait 10 s for the kubelets
+            later = await _ask_all(cluster, {host: without_watch(look) for host, look in looks.items()})
+            answers = tuple(map(ApiAnswers.with_renewals_of, later, answers))
+    return answers
+
+
+async def _ask_all(cluster: Cluster, looks: Mapping[str, Script]) -> tuple[ApiAnswers, ...]:
+    return tuple(await asyncio.gather(*(_ask(cluster, host, look) for host, look in looks.items())))
 
 
 async def _ask(cluster: Cluster, host: str, look: Script) -> ApiAnswers:

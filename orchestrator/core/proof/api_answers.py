@@ -59,6 +59,10 @@ class ApiAnswers(Frozen):
         """Whether it has answered more than `/readyz`."""
         return self.is_ready and not self.unasked and not self.fault
 
+    def with_renewals_of(self, earlier: ApiAnswers) -> ApiAnswers:
+        """Complete the answers to a look `without_watch`."""
+        return self.model_copy(update={"renewed": earlier.renewed})
+
 
 # --- the question -------------------------------------------------------------------------------------------
 
@@ -89,6 +93,11 @@ def _look(plan: Plan, host: str, ready: Script) -> Script:
         "resources": tuple(sorted(filter(None, map(served_as, expected_counts(plan))))),
     }
     return Script(file="observe/api.sh", values=values, timeout_s=SERVED_LOOK_S)
+
+
+def without_watch(look: Script) -> Script:
+    """The same look, except that it waits for no renewal."""
+    return look.model_copy(update={"values": {**look.values, "seconds": "0"}})
 
 
 def expected_counts(plan: Plan) -> dict[str, int]:

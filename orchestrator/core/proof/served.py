@@ -79,14 +79,14 @@ def judge_served(
 
 def judge_alive(plan: Plan, answers: Sequence[ApiAnswers], proof: Mapping[str, str]) -> tuple[ApiFailure, ...]:
     """What waiting may still mend: API servers, watches, Nodes, controllers that are not there yet."""
+    return (*judge_servers(plan, answers), *_idle_leaders(plan, [it for it in answers if it.is_asked], proof))
+
+
+def judge_servers(plan: Plan, answers: Sequence[ApiAnswers]) -> tuple[ApiFailure, ...]:
+    """The same without the controllers, which are the last to come back."""
     asked = [it for it in answers if it.is_asked]
     gone = {host.node for host in plan.inventory.left_out}
-    return (
-        *_silent(answers),
-        *_nodes_down(asked, gone),
-        *_stale_watches(asked, gone),
-        *_idle_leaders(plan, asked, proof),
-    )
+    return (*_silent(answers), *_nodes_down(asked, gone), *_stale_watches(asked, gone))
 
 
 def _silent(answers: Sequence[ApiAnswers]) -> Iterator[ApiFailure]:

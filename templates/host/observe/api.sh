@@ -3,7 +3,7 @@
 # values: state run port addresses kubeconfig seconds resources...
 #   addresses    where the API server listens on this host, with blanks between
 #   kubeconfig   a file on this host with a client certificate or a token, of one user of one cluster
-#   seconds      how long to wait for lease renewals
+#   seconds      how long to wait for lease renewals; with 0 there is no watch
 #   resources    GROUP/RESOURCE to count; the core group is empty
 {% include "host/lib/facts.sh" %}
 {% include "host/lib/readyz.sh" %}
@@ -38,12 +38,14 @@ printf %s "$ready" | fact readyz
 
 # A watch from the newest revision brings only what is written from now on.
 leases=/apis/coordination.k8s.io/v1/namespaces
-from=$(rows "$leases/kube-node-lease/leases?limit=1&includeObject=None" |
-    grep -o '"resourceVersion": *"[0-9]*"' | head -n 1 | tr -dc 0-9)
 : >"$folder/events"
-ask "$leases/kube-node-lease/leases?watch=1&timeoutSeconds=$seconds&resourceVersion=$from" \
-    --no-buffer --max-time "$((seconds + 5))" >"$folder/events" &
-watcher=$!
+if [ "$seconds" != 0 ]; then
+    from=$(rows "$leases/kube-node-lease/leases?limit=1&includeObject=None" |
+        grep -o '"resourceVersion": *"[0-9]*"' | head -n 1 | tr -dc 0-9)
+    ask "$leases/kube-node-lease/leases?watch=1&timeoutSeconds=$seconds&resourceVersion=$from" \
+        --no-buffer --max-time "$((seconds + 5))" >"$folder/events" &
+    watcher=$!
+fi
 group=/
 for resource; do
     [ "${resource%/*}" = "$group" ] || group=${resource%/*} versions=$(versions_of "${resource%/*}")
@@ -61,7 +63,7 @@ renewed() { # the names of the leases in the events
     sed -n 's/^{"type":"MODIFIED".*"metadata":{"name":"\([^"]*\)".*/\1/p' "$folder/events" | sort -u
 }
 waited=0
-while kill -0 "$watcher" 2>/dev/null && [ "$waited" -lt "$seconds" ] && [ "$(renewed | wc -l)" -lt "$expected" ]; do
+while [ "$waited" -lt "$seconds" ] && kill -0 "$watcher" 2>/dev/null && [ "$(renewed | wc -l)" -lt "$expected" ]; do
     sleep 1
     waited=$((waited + 1))
 done

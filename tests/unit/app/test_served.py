@@ -22,10 +22,12 @@ SILENT = Output(None, failure=Failure.UNREACHABLE, detail="no route")
 
 @dataclass
 class Waking:
-    """A host whose Node becomes Ready at the third question."""
+    """A host whose Node becomes Ready at the third question. Its scheduler leads from the question ``leads_at``."""
 
     ready_at: int = 3
+    leads_at: int = 1
     asked: int = 0
+    watched: int = 0
 
     async def look(self, command: Command) -> Output:
         assert command.argv[0] == "observe/api.sh"
@@ -33,7 +35,16 @@ class Waking:
         status = "Ready" if self.asked >= self.ready_at else "NotReady"
         columns = [{"name": "Name"}, {"name": "Status"}]
         nodes = json.dumps({"columnDefinitions": columns, "rows": [{"cells": ["master-1", status]}]})
-        return Output(0, facts_text({"readyz": "ok", "nodes": f"{nodes}\n200", "renewed": "master-1\n"}).encode())
+        watches = dict(command.values)["seconds"] != "0"
+        self.watched += watches
+        revision = 10**12 if self.asked >= self.leads_at else 0
+        facts = {
+            "readyz": "ok",
+            "nodes": f"{nodes}\n200",
+            "renewed": "master-1\n" if watches else "",
+            "scheduler": json.dumps({"kind": "Lease", "metadata": {"resourceVersion": revision}}),
+        }
+        return Output(0, facts_text(facts).encode())
 
 
 @dataclass
@@ -78,6 +89,13 @@ def test_a_node_that_is_not_ready_yet_is_waited_for() -> None:
     assert found.nodes == {"master-1": "Ready"}
     assert fakes.host.asked == 3
     assert silent == ApiAnswers(host="master-2", unasked="the look failed: no route")
+
+
+def test_renewals_are_not_awaited_again_while_only_a_controller_is_missing() -> None:
+    fakes = Fakes(Waking(ready_at=2, leads_at=5))
+    found, _ = fakes.ask(60)
+    assert (fakes.host.asked, fakes.host.watched) == (5, 2)
+    assert (found.renewed, found.leaders["kube-scheduler"]) == (("master-1",), 10**12)
 
 
 def test_waiting_ends() -> None:

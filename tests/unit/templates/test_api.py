@@ -192,6 +192,12 @@ def test_a_watch_ends_when_all_nodes_are_seen_or_time_is_up(host: FakeHost, serv
     assert ask(host, server, kubeconfig(host, server.pki), seconds=1).renewed == ()
 
 
+def test_without_time_there_is_no_watch(host: FakeHost, server: Server, fakes: Fakes) -> None:
+    found = ask(host, server, kubeconfig(host, server.pki), seconds=0)
+    assert (found.renewed, found.leaders["kube-scheduler"]) == ((), 871)
+    assert not any(path.startswith(NODE_LEASES) for path in fakes.asked)
+
+
 def test_one_that_is_not_ready_is_asked_nothing_else(host: FakeHost, server: Server, fakes: Fakes) -> None:
     fakes.ready = "[+]ping ok\n[-]etcd failed: reason withheld\nreadyz check failed"
     found = ask(host, server, kubeconfig(host, server.pki))
