@@ -6,10 +6,11 @@
 {% include "host/lib/readyz.sh" %}
 {% include "host/lib/api_client.sh" %}
 {% include "host/lib/last_words.sh" %}
-# Once it is started, wait here: over a slow line, the next look would come a round trip late.
+# Once it is started, wait here: over a slow line, the next look would come a round trip late. Each question costs
+# processor time that the API server needs for its start, and only the controllers wait for the answer.
 give_up=0
 [ ! -e "$starts" ] || give_up=$(($(date +%s) + 3))
-until find_api "$port" "$@"; [ "$ready" = ok ] || wants_login || [ "$(date +%s)" -ge "$give_up" ]; do sleep 0.2; done
+until find_api "$port" "$@"; [ "$ready" = ok ] || wants_login || [ "$(date +%s)" -ge "$give_up" ]; do sleep 0.7; done
 if wants_login && log_in "$private"; then
     answer=$(ask /readyz)
     code=$?
