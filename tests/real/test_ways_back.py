@@ -4,27 +4,29 @@ from __future__ import annotations
 
 import threading
 import time
+from collections.abc import Sequence
 from contextlib import nullcontext
 from pathlib import Path
 
-from tests.lab.commands import each, wait
+from tests.lab.commands import each
 from tests.lab.laptop import Laptop
 from tests.real.cluster import Real
-from tests.real.hosts import PATIENCE_S
 from tests.real.kublr import hanging_docker
 from tests.real.onlookers import outlived
 from tests.real.scene import Scene
 
 
-def test_restore_is_resumed_from_empty_homes(scene: Scene, tmp_path: Path) -> None:
-    """The laptop dies in five phases; each time another one goes on that has only the inventory."""
-    scene.dies_at("stop", Laptop(tmp_path / "1", None), *scene.restore)
-    resume = ("resume", *_confirmed(scene))
-    for number, phase in enumerate(("down", "commit", "start", "api"), start=2):
-        scene.dies_at(phase, Laptop(tmp_path / str(number), None), *resume)
-    resumed = Laptop(tmp_path / "last", None).run(*resume)
-    assert resumed.code == 0, resumed
+def test_restore_and_its_rollback_are_resumed_from_empty_homes(scene: Scene, tmp_path: Path) -> None:
+    """The laptop dies in five phases of the restore, and in three of the rollback."""
+    _hand_on(scene, tmp_path / "restore", scene.restore, ("stop", "down", "commit", "start", "api"))
     scene.ends_restored()
+
+    plans = scene.real.machines.shell(scene.real.hosts.masters[0].name, "ls -d /var/lib/orchestrator/*/plan.json")
+    newest, began_s = max(path.split("/")[-2] for path in plans.split()), time.time()
+    _hand_on(scene, tmp_path / "rollback", ("rollback", newest, *_confirmed(scene)), ("down", "start", "api"))
+    scene.ends_as_before()
+    scene.ends_with_new_containers(began_s)
+    assert outlived(scene.real) == []
 
 
 def test_aborted_restore_leaves_everything_as_before(scene: Scene, laptop: Laptop, tmp_path: Path) -> None:
@@ -38,32 +40,13 @@ def test_aborted_restore_leaves_everything_as_before(scene: Scene, laptop: Lapto
     assert outlived(scene.real) == []
 
 
-def test_completed_restore_is_rolled_back(scene: Scene, laptop: Laptop, tmp_path: Path) -> None:
-    """The laptop dies in three phases of the rollback."""
-    restored = laptop.run(*scene.restore)
-    assert restored.code == 0, restored
-    runs = scene.real.machines.shell(
-        scene.real.hosts.masters[0].name, "ls -d /var/lib/orchestrator/*/plan.json"
-    ).split()
-    newest, began_s = max(path.split("/")[-2] for path in runs), time.time()
-    scene.dies_at("down", laptop, "rollback", newest, *_confirmed(scene))
-    resume = ("resume", *_confirmed(scene))
-    for number, phase in enumerate(("start", "api"), start=2):
-        scene.dies_at(phase, Laptop(tmp_path / str(number), None), *resume)
-    rolled_back = Laptop(tmp_path / "last", None).run(*resume)
-    assert rolled_back.code == 0, rolled_back
-    scene.ends_as_before()
-    scene.ends_with_new_containers(began_s)
-    assert outlived(scene.real) == []
-
-
 def test_leader_without_data_is_reinitialized(scene: Scene, laptop: Laptop) -> None:
     leader = scene.real.leader()
     _destroy(scene.real, leader)
     if scene.real.layout.etcd_is_unit:  # systemd starts it again, and it copies the others' data by itself
         scene.real.machines.shell(leader, f"systemctl stop etcd; rm -rf {scene.real.layout.data}/member")
     another = next(host.name for host in scene.real.hosts.servers if host.name != leader)
-    wait(lambda: scene.texts(another) == scene.later, "the others' answer", PATIENCE_S)
+    scene.real.wait(lambda: scene.texts(another) == scene.later, "the others' answer")
     joined = laptop.run("reinit", leader, *_confirmed(scene))
     assert joined.code == 0, joined
     scene.ends_as_before()
@@ -100,6 +83,15 @@ def test_restore_outlives_a_master_that_loses_power(scene: Scene, laptop: Laptop
     assert ended.code == 0, ended
     scene.ends_restored()
     scene.ends_with_new_containers(began_s)
+
+
+def _hand_on(scene: Scene, homes: Path, command: Sequence[str | Path], phases: Sequence[str]) -> None:
+    """Run a command whose laptop dies in each phase. Each time another goes on that has only the inventory."""
+    for phase in phases:
+        scene.dies_at(phase, Laptop(homes / phase, None), *command)
+        command = ("resume", *_confirmed(scene))
+    ended = Laptop(homes / "last", None).run(*command)
+    assert ended.code == 0, ended
 
 
 def _confirmed(scene: Scene) -> tuple[str | Path, ...]:
