@@ -39,6 +39,9 @@ _RESOURCES = ("pods", "configmaps", "events", "secrets", "endpointslices")
 _BATCH_BYTES = 512 * 1024
 _BATCH_PUTS = 128  # etcd's own limit for one transaction
 _CONNECTIONS = 4
+OTHER_SOCKET = "other:0"
+STEADY = ("--heartbeat-interval=100", "--election-timeout=1000")
+"""etcd's own defaults, for members whose leader must stay while the machine is busy."""
 _START_TIMEOUT_S = 30.0
 _HISTORY = 1  # increase it when ``_fill`` changes, so that no older file is taken for a new one
 
@@ -165,6 +168,15 @@ def start(
     ]  # fmt: skip
     with _log_of(data_dir).open("ab") as out:
         return subprocess.Popen(argv, stdout=out, stderr=out)
+
+
+def unanswering_programs(folder: Path) -> Path:
+    """Fill a folder with programs whose rehearsal lasts until a test ends it: their etcd listens on `OTHER_SOCKET`."""
+    folder.mkdir()
+    (folder / "etcdutl").symlink_to(BINARIES / "etcdutl")
+    (folder / "etcd").write_text(f'#!/bin/sh\nexec {ETCD} "$@" --listen-peer-urls=unix://{OTHER_SOCKET}\n')
+    (folder / "etcd").chmod(0o755)
+    return folder
 
 
 def _log_of(data_dir: Path) -> Path:

@@ -83,7 +83,8 @@ def test_host_serves_the_backup_as_it_was_saved(site: Site, path: Path) -> None:
     found = json.loads(done.stdout)
     assert (found["is_good"], found["host"]) == (True, "worker-1")
     assert {"revision": found["revision"], "hash_kv": found["hash_kv"]} == found["expected"]
-    assert (site.left, site.running()) == (set(), [])
+    assert site.left == set()
+    wait_until(lambda: not site.running())  # the wrapper syncs its marker after the answer
 
 
 def test_host_without_etcd_gets_no_backup(site: Site, path: Path) -> None:
@@ -114,9 +115,9 @@ def test_host_ends_alone_if_the_laptop_dies(site: Site, path: Path) -> None:
     wait_until(lambda: not site.left and not site.running())
 
 
-def test_next_rehearsal_removes_what_a_reboot_has_left(site: Site, path: Path) -> None:
-    with site.begin(path, "--etcd", snapshots.BINARIES) as laptop:
-        wait_until((site.state / "rehearsal/throwaway/peer:0").exists)
+def test_next_rehearsal_removes_what_a_reboot_has_left(site: Site, path: Path, tmp_path: Path) -> None:
+    with site.begin(path, "--etcd", snapshots.unanswering_programs(tmp_path / "programs")) as laptop:
+        wait_until((site.state / "rehearsal/throwaway" / snapshots.OTHER_SOCKET).exists)
         laptop.kill()
     while running := site.running():
         for process in running:

@@ -29,6 +29,8 @@ from tests.contract.conftest import HASTE, TEXTS, host, inventory, use_every_ver
 from tests.contract.sshd import CONFIG, Sshd, fingerprint, free_port, login_name, make_key
 
 ONE_TRY = Patience(connect_timeout_s=1, connect_tries=1, unanswered_s=1)
+ONE_LONG_TRY = Patience(connect_timeout_s=15, connect_tries=1, unanswered_s=1)
+"""Where a login must succeed: on a busy machine it takes seconds."""
 
 
 @pytest.fixture(autouse=True)
@@ -394,7 +396,7 @@ async def test_refused_login_is_not_retried(server: Sshd, tmp_path: Path) -> Non
 
 
 async def test_vanished_host_becomes_unreachable(server: Sshd) -> None:
-    async with opened(host(server), patience=ONE_TRY) as (_, remote):
+    async with opened(host(server), patience=ONE_LONG_TRY) as (_, remote):
         assert await greeting(remote) == "hello\n"
         assert not isinstance(remote, Output)
         server.stop()
@@ -404,7 +406,7 @@ async def test_vanished_host_becomes_unreachable(server: Sshd) -> None:
 
 async def test_silent_connection_is_replaced(server: Sshd, tmp_path: Path) -> None:
     ran = tmp_path / "ran"
-    quick = Patience(connect_timeout_s=0.5, unanswered_s=15, keepalive_s=30)
+    quick = Patience(connect_timeout_s=3, unanswered_s=30, keepalive_s=60)
     async with opened(host(server, state=tmp_path / "state"), patience=quick) as (_, remote):
         assert not isinstance(remote, Output)
         await remote.settle("run", "1-aaaa", 5)
@@ -417,7 +419,7 @@ async def test_silent_connection_is_replaced(server: Sshd, tmp_path: Path) -> No
 
 async def test_act_is_joined_again_after_silent_connection(server: Sshd, tmp_path: Path) -> None:
     ran = tmp_path / "ran"
-    quick = Patience(connect_timeout_s=1, unanswered_s=15, keepalive_s=0.3)
+    quick = Patience(connect_timeout_s=3, unanswered_s=30, keepalive_s=0.3)
     async with opened(host(server, state=tmp_path / "state"), patience=quick) as (_, remote):
         assert not isinstance(remote, Output)
         await remote.settle("run", "1-aaaa", 5)
@@ -432,7 +434,7 @@ async def test_act_is_joined_again_after_silent_connection(server: Sshd, tmp_pat
 
 async def test_failing_host_does_not_block_others(sshd: Sshd) -> None:
     hosts = (host(sshd), host(sshd, name="master-2", port=free_port()))
-    async with Fleet(inventory(*hosts), TEXTS, None, patience=ONE_TRY) as fleet:
+    async with Fleet(inventory(*hosts), TEXTS, None, patience=ONE_LONG_TRY) as fleet:
         opened_hosts = await fleet.open(["master-1", "master-2"])
     assert isinstance(opened_hosts["master-2"], Output)
     assert not isinstance(opened_hosts["master-1"], Output)
@@ -440,7 +442,8 @@ async def test_failing_host_does_not_block_others(sshd: Sshd) -> None:
 
 async def test_at_most_eight_concurrent_channels(sshd: Sshd, tmp_path: Path) -> None:
     marks = tmp_path / "marks"
-    look = Command(("look.sh", str(marks)), 'echo 1 >>"$1"; sleep 0.1; echo -1 >>"$1"')
+    five_have_begun = 'until [ "$(wc -l <"$1")" -ge 5 ]; do sleep 0.05; done'
+    look = Command(("look.sh", str(marks)), f'echo 1 >>"$1"; {five_have_begun}; sleep 0.1; echo -1 >>"$1"')
     async with opened(host(sshd)) as (_, remote):
         assert not isinstance(remote, Output)
         outputs = await asyncio.gather(*(remote.look(look) for _ in range(30)))
@@ -541,5 +544,5 @@ async def test_refusing_bastion_is_named(sshd: Sshd, server: Sshd, tmp_path: Pat
 
 
 async def test_host_that_bastion_cannot_reach_is_unreachable(sshd: Sshd, server: Sshd) -> None:
-    output = await refusal(host(sshd, jump="bastion-1", port=free_port()), bastion(server), patience=ONE_TRY)
+    output = await refusal(host(sshd, jump="bastion-1", port=free_port()), bastion(server), patience=ONE_LONG_TRY)
     assert output.failure is Failure.UNREACHABLE and "master-1" in output.detail

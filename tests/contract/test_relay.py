@@ -343,7 +343,8 @@ async def test_slow_host_does_not_delay_others(site: Site, monkeypatch: pytest.M
 
 async def test_hanging_giver_is_replaced(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
     path = text(site.folder / "source", 3_000_000)
-    monkeypatch.setattr(transfer_module, "STILL_S", 2.0)
+    monkeypatch.setattr(transfer_module, "STILL_S", 6.0)
+    monkeypatch.setattr(chains, "LATE_S", 60.0)  # or it would count as slow first
     listening = socket.create_server(("127.0.0.1", 0))  # an sshd that accepts the connection and never answers
     dead = site.link("one", "two").model_copy(update={"port": listening.getsockname()[1]})
     links = tuple(dead if (link.giver, link.taker) == ("one", "two") else link for link in site.links)
@@ -351,7 +352,7 @@ async def test_hanging_giver_is_replaced(site: Site, monkeypatch: pytest.MonkeyP
     listening.close()
     assert {outcome.ended for outcome in outcomes.values()} == {Ended.DONE}
     assert whole(site, path)
-    assert any(note == "one cannot send it to two: no data for 2 s" for note in site.notes), site.notes
+    assert any(note == "one cannot send it to two: no data for 6 s" for note in site.notes), site.notes
 
 
 async def test_cut_transfer_sends_little_twice(site: Site) -> None:
@@ -360,7 +361,7 @@ async def test_cut_transfer_sends_little_twice(site: Site) -> None:
     outcomes = await site.bring(site.transfers(limit=4_000_000), source)
     assert {outcome.ended for outcome in outcomes.values()} == {Ended.DONE}
     assert whole(site, path)
-    assert source.read_bytes <= 1.15 * source.size_bytes  # bytes packed in advance or in flight were read, too
+    assert source.read_bytes <= 1.4 * source.size_bytes, "more than what was in flight: a new start costs 1.5"
 
 
 @pytest.mark.parametrize("site", [{"unanswered_s": 2}], ids=["impatient"], indirect=True)

@@ -115,9 +115,9 @@ async def test_binary_output_arrives_unchanged(remote: Remote) -> None:
 
 async def test_look_that_times_out_ends_on_host(remote: Remote, site: Site) -> None:
     alive = site.folder / "alive"
-    output = await remote.look(script('while :; do date >"$1"; sleep 0.1; done', str(alive), timeout_s=1))
+    output = await remote.look(script('while :; do date >"$1"; sleep 0.1; done', str(alive), timeout_s=3))
     assert (output.exit_code, output.failure) == (None, Failure.TIMEOUT)
-    assert "test.sh" in output.detail and "1 s" in output.detail
+    assert "test.sh" in output.detail and "3 s" in output.detail
     assert alive.exists(), "it ran"
     await until(lambda: time.time() - alive.stat().st_mtime > 0.5)
 
@@ -207,12 +207,11 @@ async def test_killed_act_has_died(remote: Remote, site: Site) -> None:
     await remote.settle("run", FIRST, 5)
     assert (await remote.act("stop.good", FIRST, script("true"))).ended is Ended.DONE
     ran = site.folder / "ran"
-    acting = asyncio.create_task(remote.act("stop.died", FIRST, script('echo >>"$1"; sleep 1.5', str(ran))))
+    acting = asyncio.create_task(remote.act("stop.died", FIRST, script('echo >>"$1"; sleep 3; echo >>"$1"', str(ran))))
     await until(ran.exists)
-    begun = time.monotonic()
     site.kill_wrapper("stop.died", FIRST)
     assert (await acting).ended is Ended.DIED
-    assert time.monotonic() - begun > 1, "what the wrapper left behind was still at work"
+    assert count(ran) == 2, "what the wrapper left behind was still at work"
     records = {record.step: record for record in (await remote.settle("run", SECOND, 5)).records}
     assert records["stop.died"].state is ActState.DIED
     assert (records["stop.good"].state, records["stop.good"].exit_code) == (ActState.ENDED, 0)
@@ -238,7 +237,7 @@ async def test_daemon_holds_lock_unless_its_act_lets_go(remote: Remote, site: Si
     daemon = 'sleep 60 & echo "$!" >"$1"'
     let_go, kept = site.folder / "let-go", site.folder / "kept"
     assert (await remote.act("start.a", FIRST, script(daemon, str(let_go), leaves_daemon=True))).ended is Ended.DONE
-    assert (await remote.settle("run", FIRST, 1)).ok
+    assert (await remote.settle("run", FIRST, 30)).ok  # the wrapper holds the lock until its marker is on the disk
     assert (await remote.act("start.b", FIRST, script(daemon, str(kept)))).ended is Ended.DONE
     busy = await remote.settle("run", FIRST, 1)
     assert busy.busy_with and not busy.ok

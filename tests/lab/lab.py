@@ -47,13 +47,16 @@ if [ -d {SEED}/etc ]; then
 fi
 cat >{SWITCHES}
 """
+READ_S = 60
+"""How long a member may take to read hundreds of megabytes, while other tests run."""
 _REMEMBER = f"mkdir -p {SEED}/etc && cp -a /etc/hosts /etc/kubernetes /etc/kublr {SEED}/etc"
 _RESEED = f"""set -eu
 find /mnt/master-pd -mindepth 1 -maxdepth 1 -exec rm -rf {{}} +
 mkdir -m 0700 {DATA}
 cp -a {SEED}/member {DATA}/member
 """
-_DESTROY = f"rm -rf {DATA}/member; docker ps -q --filter name=k8s_etcd_ | xargs -r docker kill"
+# etcd may end by itself between the two commands of Docker.
+_DESTROY = f"rm -rf {DATA}/member && {{ docker ps -q --filter name=k8s_etcd_ | xargs -r docker kill || true; }}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -191,7 +194,8 @@ class Lab:
         """Like `range`, but page by page, for data that does not fit in memory."""
         newest, end = "", prefix[:-1] + chr(ord(prefix[-1]) + 1)
         while True:
-            page = self.etcdctl("get", newest or prefix, end, "--limit=4000", host=host).get("kvs", ())
+            limits = ("--limit=4000", f"--command-timeout={READ_S}s")
+            page = self.etcdctl("get", newest or prefix, end, *limits, host=host).get("kvs", ())
             pairs = [(base64.b64decode(it["key"]).decode(), base64.b64decode(it.get("value", ""))) for it in page]
             further = [pair for pair in pairs if pair[0] != newest]  # a page begins with the last key of the one before
             if not further:
@@ -202,7 +206,7 @@ class Lab:
     def hashkv(self, host: str, revision: int = 0) -> HashKV:
         """Return the member's HashKV at a revision (0: its newest), from its peer port, which needs no quorum."""
         request = json.dumps({"revision": revision})
-        status, headers, body = self._https(self.addresses[host], 2380, "/members/hashkv", request)
+        status, headers, body = self._https(self.addresses[host], 2380, "/members/hashkv", request, READ_S)
         if status != 200:
             raise LabError(f"{host}: HashKV at {revision}: {body}")
         answer = json.loads(body)
@@ -213,11 +217,13 @@ class Lab:
             cluster_id=headers["X-Etcd-Cluster-Id"],
         )
 
-    def _https(self, address: str, port: int, path: str, body: str | None = None) -> tuple[int, Message, str]:
+    def _https(
+        self, address: str, port: int, path: str, body: str | None = None, within_s: float = 5
+    ) -> tuple[int, Message, str]:
         """Send a GET with the lab's client certificate; return status, headers, body. Raises OSError."""
         context = ssl.create_default_context(cafile=self.folder / "ca.crt")
         context.load_cert_chain(self.folder / "client.crt", self.folder / "client.key")
-        with closing(http.client.HTTPSConnection(address, port, timeout=5, context=context)) as connection:
+        with closing(http.client.HTTPSConnection(address, port, timeout=within_s, context=context)) as connection:
             connection.request("GET", path, body)
             response = connection.getresponse()
             return response.status, response.headers, response.read().decode(errors="replace")

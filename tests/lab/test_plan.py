@@ -60,11 +60,11 @@ def test_plan_writes_nothing(quiet: Lab, laptop: Laptop, backup: Backup) -> None
 
 def the_comparison_sees_what_is_planted(lab: Lab, before: traces.Traces) -> None:
     victim = MASTERS[1].name
-    lab.exec(victim, ["sh", "-c", "touch /etc/x && setsid sleep 30 >/dev/null 2>&1 &"])
+    lab.exec(victim, ["sh", "-c", "touch /etc/x; setsid sleep 120 >/dev/null 2>&1 &"])
     after = traces.look(lab, names=[victim])
     lab.exec(victim, ["rm", "/etc/x"])
     assert before.changed_files(after) == [f"{victim}: /etc/x"]
-    assert f"{victim}: sleep 30" in before.new_processes(after)
+    assert f"{victim}: sleep 120" in before.new_processes(after)
 
 
 CREATED, CHANGED, DELETED = "created", "changed", "deleted"

@@ -14,7 +14,7 @@ KEY, VALUE = "/registry/precious", "written last"
 
 
 def test_survivor_gives_the_last_write(fresh: Lab, laptop: Laptop, tmp_path: Path) -> None:
-    fresh.put(KEY, VALUE)
+    fresh.put(KEY, VALUE, MASTERS[2].name)  # the other two could commit it without the survivor
     each(MASTERS[:2], lambda master: fresh.damage(master.name))
     salvaged = tmp_path / "salvaged.db"
     made = laptop.run("salvage", "-i", fresh.inventory, "--to", salvaged, "--json")

@@ -12,7 +12,7 @@ from tests.lab.lab import Lab
 from tests.lab.laptop import Laptop
 from tests.lab.truth import Backup
 
-POLICIES = {"volumes": "pause", "workers": {"batch": 2, "restart": "services", "ready_timeout_s": 20}}
+POLICIES = {"volumes": "pause", "workers": {"batch": 2, "restart": "services", "ready_timeout_s": 30}}
 
 
 def test_pause_and_workers(fresh: Lab, laptop: Laptop, backup: Backup, inventory: Callable[..., Path]) -> None:

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from hashlib import sha256
 from pathlib import Path
 
-from tests.lab.commands import each
+from tests.lab.commands import LabError, each, wait
 from tests.lab.hosts import DATA, HOSTS, MASTERS
 from tests.lab.lab import HashKV, Lab
 from tests.snapshots import status
@@ -62,8 +62,19 @@ def holds(lab: Lab, prefix: str) -> dict[str, str]:
 def hashes(lab: Lab, revision: int = 0) -> set[HashKV]:
     """Return the members' HashKV at one revision; 0 means the first member's newest revision."""
     revision = revision or lab.hashkv(MASTERS[0].name).revision
-    answers = [lab.hashkv(master.name, revision) for master in MASTERS]
+    answers = [_hash_once_applied(lab, master.name, revision) for master in MASTERS]
     return {HashKV(revision, answer.compact_revision, answer.hash, answer.cluster_id) for answer in answers}
+
+
+def _hash_once_applied(lab: Lab, host: str, revision: int) -> HashKV:
+    """A member may apply a write a moment after another."""
+    try:
+        return lab.hashkv(host, revision)
+    except LabError as error:
+        if "future revision" not in str(error):
+            raise
+    wait(lambda: lab.hashkv(host).revision >= revision, f"revision {revision} on {host}")
+    return lab.hashkv(host, revision)
 
 
 def boots(lab: Lab) -> dict[str, str]:

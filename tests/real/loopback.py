@@ -135,7 +135,7 @@ class ControlPlane:
                     return
             time.sleep(0.3)
         logs = "\n".join(path.read_text(errors="replace")[-2000:] for path in self.folder.glob("*.log"))
-        raise RuntimeError(f"the control plane does not start, {what} is missing:\n{logs}")
+        raise RuntimeError(f"the control plane is not ready, {what} is missing:\n{logs}")
 
     def kubectl(self, *words: str, stdin: str = "") -> str:
         """What kubectl prints. Raises CalledProcessError, with its errors as a note."""
@@ -152,10 +152,17 @@ class ControlPlane:
         self.kubectl("apply", "--server-side", "--force-conflicts", f"--filename={MANIFESTS}/shop.yml")
         self.kubectl("wait", "--for=condition=Established", "crd/widgets.example.com")
         self.kubectl("apply", f"--filename={MANIFESTS}/widget.yml")
-        self.wait_for_volume()
+        self.wait_for_shop()
 
-    def wait_for_volume(self) -> None:
+    def wait_for_shop(self) -> None:
+        """Wait until the controllers have done their part: the volume is bound, and what they create is there."""
         self.kubectl("wait", "--for=jsonpath={.status.phase}=Bound", "pvc/data", "--namespace=shop", "--timeout=90s")
+        self._wait("what controllers create", self._has_generated_objects)
+
+    def _has_generated_objects(self) -> bool:
+        self.kubectl("get", "apiservice/v1.example.com", "endpoints/web", "endpoints/peers", "--namespace=shop")
+        names = self.kubectl("get", "replicasets,controllerrevisions", "--namespace=shop", "--output=name")
+        return len(names.split()) >= 4  # one of shop.yml, and one each of its Deployment, StatefulSet, DaemonSet
 
     def snapshot(self, path: Path) -> Path:
         """Save a snapshot of etcd."""

@@ -98,7 +98,7 @@ def test_a_deleted_namespace_comes_back(plane: ControlPlane) -> None:
 
     ended = recover(plane, "-n", "shop", "--confirm", NAME)
     assert ended.code == 0, ended
-    plane.wait_for_volume()
+    plane.wait_for_shop()
     found = changes(before, plane.objects())
     assert {key: it for key, it in found.items() if not _are_made_again(key)} == {}
     assert "Pod/shop/alone" not in found
@@ -169,7 +169,7 @@ def test_a_master_asks_its_own_api_server(plane: ControlPlane, tmp_path: Path) -
         server.stop()
     assert ended.code == 0, ended
     assert "refused" not in ended.err
-    plane.wait_for_volume()
+    plane.wait_for_shop()
     found = changes(before, plane.objects())
     of_definition = {"CustomResourceDefinition//widgets.example.com", "APIService//v1.example.com"}
     assert {key for key in found if not _are_made_again(key)} == of_definition, found

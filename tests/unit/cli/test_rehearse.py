@@ -97,8 +97,9 @@ def test_programs_for_another_machine_are_refused(path: Path, tmp_path: Path) ->
 
 def test_nothing_is_left_if_the_command_is_killed(path: Path, tmp_path: Path) -> None:
     home = tmp_path / "home"
-    with started(argv(path), env=environment(home)) as process:
-        wait_until(lambda: paths_below(home, "peer:0"))
+    words = [*argv(path)[:-1], str(snapshots.unanswering_programs(tmp_path / "programs"))]
+    with started(words, env=environment(home)) as process:
+        wait_until(lambda: paths_below(home, snapshots.OTHER_SOCKET))
         process.kill()
     wait_until(lambda: not any(home.glob("orchestrator-*")))
     wait_until(lambda: not is_running(home))

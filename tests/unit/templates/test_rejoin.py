@@ -147,6 +147,7 @@ def test_a_single_member_serves_while_the_second_joins(host: FakeHost) -> None:
     cluster = Cluster(host, Tools())
     alone = cluster.members[:1]
     with snapshots.running(cluster.asked, cluster.data(cluster.asked), *AT_ONCE, cluster=alone, tools=cluster.tools):
+        snapshots.wait_for_cluster_version(cluster.asked)
         host.hold()
         for act in (cluster.aside, cluster.readmit):
             ended = act()

@@ -105,6 +105,7 @@ def test_learner_is_no_voter(host: FakeHost, tmp_path: Path, version: str) -> No
     tools, (voter, learner) = snapshots.tools_of(version), snapshots.members("etcd0", "etcd1")
     with snapshots.running(voter, tmp_path / "voter", tools=tools):
         snapshots.put(voter, "/registry/a", b"1")
+        snapshots.wait_for_cluster_version(voter)  # without one, a member that joins ends at once
         snapshots.call(voter, "cluster/member/add", {"peerURLs": [learner.peer_url], "isLearner": True})
         joining = snapshots.running(
             learner, host.root / "data", "--initial-cluster-state=existing", cluster=(voter, learner), tools=tools
