@@ -29,11 +29,11 @@ async def ask_api_servers(
     answers = await _ask_all(cluster, looks)
     while judge_alive(plan, answers, proof) and cluster.clock.monotonic() < deadline and not cluster.stop.requested:
         await cluster.clock.sleep(SERVED_POLL_S)
-        if judge_servers(plan, answers):
-            answers = await _ask_all(cluster, looks)
-        else:  # only controllers are missing, and a new watch would wait 10 s for the kubelets
+        if not judge_servers(plan, answers):  # only controllers are missing, and a watch waits 10 s for the kubelets
             later = await _ask_all(cluster, {host: without_watch(look) for host, look in looks.items()})
             answers = tuple(map(ApiAnswers.with_renewals_of, later, answers))
+        if judge_servers(plan, answers):  # also after such a round: it cannot show that a watch is at fault
+            answers = await _ask_all(cluster, looks)
     return answers
 
 

@@ -122,16 +122,15 @@ def read_api(host: str, printed: str) -> ApiAnswers:
     nodes = _nodes(body)
     if status != "200" or nodes is None:
         return found.model_copy(update={"fault": f"no list of nodes (HTTP {status or '000'})"})
-    leases = {
-        "kube-controller-manager": facts.get("controller_manager", ""),
-        "kube-scheduler": facts.get("scheduler", ""),
-    }
+    leases = {"kube-controller-manager": facts.get("controller_manager"), "kube-scheduler": facts.get("scheduler")}
+    if silent := [name for name, text in leases.items() if text is not None and not text.strip()]:
+        return found.model_copy(update={"fault": f"no answer about the lease of {silent[0]}"})
     return found.model_copy(
         update={
             "counts": dict(_counts(facts.get("counts", ""))),
             "renewed": tuple(facts.get("renewed", "").split()),
             "nodes": nodes,
-            "leaders": {name: _revision(text) for name, text in leases.items()},
+            "leaders": {name: _revision(text or "") for name, text in leases.items()},
         }
     )
 

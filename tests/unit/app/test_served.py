@@ -26,6 +26,7 @@ class Waking:
 
     ready_at: int = 3
     leads_at: int = 1
+    second_node_at: int = 10**6
     asked: int = 0
     watched: int = 0
 
@@ -34,14 +35,15 @@ class Waking:
         self.asked += 1
         status = "Ready" if self.asked >= self.ready_at else "NotReady"
         columns = [{"name": "Name"}, {"name": "Status"}]
-        nodes = json.dumps({"columnDefinitions": columns, "rows": [{"cells": ["master-1", status]}]})
+        names = ["master-1", "worker-1"] if self.asked >= self.second_node_at else ["master-1"]
+        nodes = json.dumps({"columnDefinitions": columns, "rows": [{"cells": [name, status]} for name in names]})
         watches = dict(command.values)["seconds"] != "0"
         self.watched += watches
         revision = 10**12 if self.asked >= self.leads_at else 0
         facts = {
             "readyz": "ok",
             "nodes": f"{nodes}\n200",
-            "renewed": "master-1\n" if watches else "",
+            "renewed": "\n".join(names) if watches else "",
             "scheduler": json.dumps({"kind": "Lease", "metadata": {"resourceVersion": revision}}),
         }
         return Output(0, facts_text(facts).encode())
@@ -96,6 +98,12 @@ def test_renewals_are_not_awaited_again_while_only_a_controller_is_missing() -> 
     found, _ = fakes.ask(60)
     assert (fakes.host.asked, fakes.host.watched) == (5, 2)
     assert (found.renewed, found.leaders["kube-scheduler"]) == (("master-1",), 10**12)
+
+
+def test_a_node_that_comes_in_the_last_round_is_watched_too() -> None:
+    fakes = Fakes(Waking(ready_at=1, leads_at=2, second_node_at=2))
+    found, _ = fakes.ask(1)
+    assert found.renewed == ("master-1", "worker-1")
 
 
 def test_waiting_ends() -> None:

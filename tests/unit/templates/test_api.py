@@ -48,6 +48,7 @@ class Fakes:
     nodes_status: int = 200
     renews: tuple[str, ...] = ("m1", "w1")
     holds_watches: bool = False
+    hangs_up_on: str = ""
     asked: list[str] = field(default_factory=list)
 
 
@@ -67,7 +68,7 @@ class Api(BaseHTTPRequestHandler):
             self._send(401, {"kind": "Status", "reason": self.fakes.refusal})
         elif parts.path == NODE_LEASES and "watch=1" in parts.query:
             self._watch(parts.query)
-        else:
+        elif parts.path != self.fakes.hangs_up_on:
             self._send(*self._answer(parts.path))
 
     def _answer(self, path: str) -> tuple[int, dict[str, Any]]:
@@ -190,6 +191,11 @@ def test_a_watch_ends_when_all_nodes_are_seen_or_time_is_up(host: FakeHost, serv
     assert time.monotonic() - began < 30
     fakes.renews = ()
     assert ask(host, server, kubeconfig(host, server.pki), seconds=1).renewed == ()
+
+
+def test_no_answer_about_a_lease_is_not_taken_for_no_lease(host: FakeHost, server: Server, fakes: Fakes) -> None:
+    fakes.hangs_up_on = f"{LEADERS}kube-scheduler"
+    assert ask(host, server, kubeconfig(host, server.pki)).fault == "no answer about the lease of kube-scheduler"
 
 
 def test_without_time_there_is_no_watch(host: FakeHost, server: Server, fakes: Fakes) -> None:
