@@ -171,10 +171,13 @@ def start(
 
 
 def unanswering_programs(folder: Path) -> Path:
-    """Fill a folder with programs whose rehearsal lasts until a test ends it: their etcd listens on `OTHER_SOCKET`."""
+    """Fill a folder with programs whose rehearsal lasts until a test ends it.
+
+    Their etcd listens on `OTHER_SOCKET`, where the laptop does not ask, and has no log, which a host waits for.
+    """
     folder.mkdir()
     (folder / "etcdutl").symlink_to(BINARIES / "etcdutl")
-    (folder / "etcd").write_text(f'#!/bin/sh\nexec {ETCD} "$@" --listen-peer-urls=unix://{OTHER_SOCKET}\n')
+    (folder / "etcd").write_text(f'#!/bin/sh\nexec {ETCD} "$@" --listen-peer-urls=unix://{OTHER_SOCKET} 2>/dev/null\n')
     (folder / "etcd").chmod(0o755)
     return folder
 

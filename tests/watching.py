@@ -14,11 +14,11 @@ from typing import Any
 WITHIN_S = 60.0
 
 
-def wait_until(is_so: Callable[[], object]) -> None:
-    """Return as soon as ``is_so()`` is true, and fail after `WITHIN_S`."""
-    until_s = time.monotonic() + WITHIN_S
+def wait_until(is_so: Callable[[], object], within_s: float = WITHIN_S) -> None:
+    """Return as soon as ``is_so()`` is true, and fail after ``within_s``."""
+    until_s = time.monotonic() + within_s
     while not is_so():
-        assert time.monotonic() < until_s, f"it is not so after {WITHIN_S:.0f} s"
+        assert time.monotonic() < until_s, f"it is not so after {within_s:.0f} s"
         time.sleep(0.01)
 
 

@@ -84,7 +84,7 @@ def test_host_serves_the_backup_as_it_was_saved(site: Site, path: Path) -> None:
     assert (found["is_good"], found["host"]) == (True, "worker-1")
     assert {"revision": found["revision"], "hash_kv": found["hash_kv"]} == found["expected"]
     assert site.left == set()
-    wait_until(lambda: not site.running())  # the wrapper syncs its marker after the answer
+    wait_until(lambda: not site.running(), 20)  # the wrapper syncs its marker after the answer
 
 
 def test_host_without_etcd_gets_no_backup(site: Site, path: Path) -> None:

@@ -62,7 +62,7 @@ def the_comparison_sees_what_is_planted(lab: Lab, before: traces.Traces) -> None
     victim = MASTERS[1].name
     lab.exec(victim, ["sh", "-c", "touch /etc/x; setsid sleep 120 >/dev/null 2>&1 &"])
     after = traces.look(lab, names=[victim])
-    lab.exec(victim, ["rm", "/etc/x"])
+    lab.exec(victim, ["sh", "-c", "rm /etc/x; pkill -xf 'sleep 120'"])
     assert before.changed_files(after) == [f"{victim}: /etc/x"]
     assert f"{victim}: sleep 120" in before.new_processes(after)
 

@@ -112,7 +112,7 @@ exec {snapshots.ETCDUTL} "$@"
 
 def test_a_disk_without_room_is_left_alone(host: FakeHost, snapshot: Path) -> None:
     path = scheduled(host, snapshot)
-    os.truncate(host.root / "backups" / backups(host)[0], shutil.disk_usage(host.root).free)
+    os.truncate(host.root / "backups" / backups(host)[0], shutil.disk_usage(host.root).free * 3 // 4)
     assert run(host, path) == 1
     assert "has not enough room" in told(host, ".verify.last")
     assert left(host) == [".verify.last", ".verify.lock"]
