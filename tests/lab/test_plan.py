@@ -60,9 +60,9 @@ def test_plan_writes_nothing(quiet: Lab, laptop: Laptop, backup: Backup) -> None
 
 def the_comparison_sees_what_is_planted(lab: Lab, before: traces.Traces) -> None:
     victim = MASTERS[1].name
-    lab.exec(victim, ["sh", "-c", "touch /etc/x; setsid sleep 120 >/dev/null 2>&1 &"])
+    planted = lab.exec(victim, ["sh", "-c", "touch /etc/x; sleep 120 >/dev/null 2>&1 & echo $!"])
     after = traces.look(lab, names=[victim])
-    lab.exec(victim, ["sh", "-c", "rm /etc/x; pkill -xf 'sleep 120'"])
+    lab.exec(victim, ["sh", "-c", f"rm /etc/x; kill {planted}"])
     assert before.changed_files(after) == [f"{victim}: /etc/x"]
     assert f"{victim}: sleep 120" in before.new_processes(after)
 

@@ -21,6 +21,7 @@ EXCEPTIONS = (
     "/var/log",
     "/var/lib/sudo/lectured",  # sudo's own note that it has warned this user once
     "/home/*/.sudo_as_admin_successful",  # and that this one has used it once
+    "/var/lib/containerd/io.containerd.grpc.v1.introspection",  # containerd's own id, written when it is first asked
     "/var/lib/docker/containers/*/*.log",
     f"{DATA}/member",  # etcd's own files; its members and its revision are compared instead
     SEED,  # the lab's own files
