@@ -16,9 +16,13 @@
 {% include "host/lib/ask_client.sh" %}
 {% include "host/lib/restore_tools.sh" %}
 {% include "host/lib/needs.sh" %}
+# An etcd with damaged data opens its ports and ends, which looks like a refusal. But then the next try finds no server.
 why_refused() { # URL ADDRESS CA CERT KEY: URL and curl's words, if a server is there and TLS fails (curl(1), exit codes)
-    words=$(fetch_s=1 && fetch GET "$1/version" "$2" "$3" "$4" "$5" 2>&1 >/dev/null)
-    case $?/$1 in 35/https:* | 5[126]/https:* | 60/https:*) echo "$1: $words" | head -n 1 ;; *) return 1 ;; esac
+    for _ in 1 2 3; do
+        words=$(fetch_s=1 && fetch GET "$1/version" "$2" "$3" "$4" "$5" 2>&1 >/dev/null)
+        case $?/$1 in 35/https:* | 5[1256]/https:* | 60/https:*) ;; *) return 1 ;; esac
+    done
+    echo "$1: $words" | head -n 1
 }
 # A rename must stay on the disk where the data is: these are the paths behind symbolic links.
 real=$(readlink -f "$data") && data=$real

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import socket
+import threading
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
@@ -68,4 +69,20 @@ def test_a_member_that_refuses_blocks_and_one_that_is_down_does_not(host: FakeHo
         (finding,) = can_be_proven(inventory().masters[0], seen(host, values))
     assert finding.name == "member-refuses"
     assert f"{values['peer_url']}: curl: (60)" in finding.what
+    assert not list(can_be_proven(inventory().masters[0], seen(host, values)))
+
+
+@pytest.mark.parametrize("questions", [1, 2, 3, 4])
+def test_a_member_that_dies_while_it_is_asked_does_not_refuse(host: FakeHost, tmp_path: Path, questions: int) -> None:
+    """With damaged data, etcd opens its ports, ends, and is started again. The stand-in hangs up a few times."""
+    with member_with(tmp_path, [own_address()]) as values:
+        port = int(str(values["peer_url"]).rpartition(":")[2])
+
+    def hang_up(listening: socket.socket) -> None:
+        for _ in range(questions - 1):
+            listening.accept()[0].close()
+        with listening.accept()[0]:
+            listening.close()
+
+    threading.Thread(target=hang_up, args=(socket.create_server(("", port)),), daemon=True).start()
     assert not list(can_be_proven(inventory().masters[0], seen(host, values)))
