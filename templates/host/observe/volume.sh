@@ -57,8 +57,10 @@ asked=$?
 printf %s "$version" | fact peer_version
 if [ -n "$version" ]; then
     ask_peer /members | fact peer_members
-    # A running etcd locks its database. If nobody locks this one, the member runs on other data.
-    [ ! -e "$member/snap/db" ] || ! flock -n "$member/snap/db" true || echo yes | fact database_unused
+    # A running etcd locks its database. If nobody locks this one, the member runs on other data, or has just ended.
+    if [ -e "$member/snap/db" ] && flock -n "$member/snap/db" true && [ -n "$(ask_peer /version)" ]; then
+        echo yes | fact database_unused
+    fi
 fi
 # A member that has started without a quorum takes connections of clients and never answers. If its peer port is silent,
 # too, it has had its time.

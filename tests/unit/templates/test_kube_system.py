@@ -45,6 +45,21 @@ def test_the_look_costs_a_member_no_hash_and_sees_which_data_it_runs_on(host: Fa
     assert ("database_unused" in used, "database_unused" in stale) == (False, True)
 
 
+def test_a_member_that_dies_during_the_look_does_not_run_on_other_data(host: FakeHost, tmp_path: Path) -> None:
+    (member,), data = snapshots.members("etcd0"), tmp_path / "data"
+    with snapshots.start(member, data) as etcd:
+        try:
+            snapshots.put(member, "/registry/pods/a", b"x")
+            waits_for_its_end = f'[ "$1" = -n ] && shift && kill -9 {etcd.pid} && exec {shutil.which("flock")} "$@"'
+            host.program("flock", waits_for_its_end)
+            values = volume_values(data, data / "member", member.peer_url, member.client_url)
+            facts = host.facts("observe/volume.sh", **values)
+            assert etcd.wait(10) == -9
+        finally:
+            etcd.kill()
+    assert "database_unused" not in facts
+
+
 def test_a_member_that_wants_a_user_is_told(host: FakeHost, tmp_path: Path) -> None:
     """Its snapshot is for etcd's own users alone: the run must not wait for one."""
     (member,) = snapshots.members("etcd0")
