@@ -32,7 +32,7 @@ async def ask_api_servers(
         if not judge_servers(plan, answers):  # only controllers are missing, and a watch waits 10 s for the kubelets
             later = await _ask_all(cluster, {host: without_watch(look) for host, look in looks.items()})
             answers = tuple(map(ApiAnswers.with_renewals_of, later, answers))
-        if judge_servers(plan, answers):  # also after such a round: it cannot show that a watch is at fault
+        if judge_servers(plan, answers):  # not `else`: only a round with a watch may blame a server or a Node
             answers = await _ask_all(cluster, looks)
     return answers
 

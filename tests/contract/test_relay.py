@@ -361,7 +361,7 @@ async def test_cut_transfer_sends_little_twice(site: Site) -> None:
     outcomes = await site.bring(site.transfers(limit=4_000_000), source)
     assert {outcome.ended for outcome in outcomes.values()} == {Ended.DONE}
     assert whole(site, path)
-    assert source.read_bytes <= 1.4 * source.size_bytes, "more than what was in flight: a new start costs 1.5"
+    assert source.read_bytes <= 1.15 * source.size_bytes  # bytes packed in advance or in flight were read, too
 
 
 @pytest.mark.parametrize("site", [{"unanswered_s": 2}], ids=["impatient"], indirect=True)

@@ -6,18 +6,17 @@ Keys and values are base64, 64-bit numbers are strings. Source: etcd api/etcdser
 from __future__ import annotations
 
 import base64
-import contextlib
 import http.client
 import json
 import ssl
-import time
 from collections.abc import Mapping
 from typing import Any
+
+from tenacity import retry, retry_if_exception_type, stop_after_attempt, wait_fixed
 
 PORT = 2379
 PEER_PORT = 2380
 TIMEOUT_S = 5.0
-WRITE_TRIES = 5
 OPERATIONS_PER_TXN = 128  # etcd's default --max-txn-ops
 
 
@@ -56,13 +55,9 @@ class Member:
         for start in range(0, len(puts), OPERATIONS_PER_TXN):
             self._write({"success": puts[start : start + OPERATIONS_PER_TXN]})
 
+    @retry(retry=retry_if_exception_type(SilentError), stop=stop_after_attempt(5), wait=wait_fixed(1), reraise=True)
     def _write(self, transaction: Mapping[str, Any]) -> None:
         """On a busy machine the leader may change. A put that is repeated leaves the same value."""
-        for _ in range(WRITE_TRIES - 1):
-            with contextlib.suppress(SilentError):
-                self.call("/v3/kv/txn", transaction)
-                return
-            time.sleep(1)
         self.call("/v3/kv/txn", transaction)
 
     def pairs(self, prefix: str) -> dict[str, bytes]:

@@ -65,6 +65,11 @@ def processes_of(folder: Path) -> list[str]:
     return found
 
 
+def slowdown() -> float:
+    """Return how much slower this machine is now than an idle one."""
+    return max(1.0, os.getloadavg()[0] / (os.cpu_count() or 1))
+
+
 def wait_for(process: subprocess.Popen[str], text: str) -> None:
     """Read the demo's output until a line contains ``text``."""
     assert process.stdout is not None
@@ -81,6 +86,7 @@ def test_machine_allows_namespaces(tmp_path: Path) -> None:
 
 @KINDS
 def test_story(folder: Path, options: tuple[str, ...]) -> None:
+    began = time.monotonic()
     with demo(folder, "--keys", "2000", *options) as process:
         output, _ = process.communicate(timeout=5 * STORY_S)
     assert process.returncode == 0, output
@@ -95,6 +101,7 @@ def test_story(folder: Path, options: tuple[str, ...]) -> None:
         "laptop",
         "snapshot.db",
     }
+    assert time.monotonic() - began < STORY_S * slowdown()
 
 
 def test_restore_typed_by_hand(folder: Path) -> None:

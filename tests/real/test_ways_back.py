@@ -18,12 +18,12 @@ from tests.real.scene import Scene
 
 def test_restore_and_its_rollback_are_resumed_from_empty_homes(scene: Scene, tmp_path: Path) -> None:
     """The laptop dies in five phases of the restore, and in three of the rollback."""
-    _hand_on(scene, tmp_path / "restore", scene.restore, ("stop", "down", "commit", "start", "api"))
+    _resume_elsewhere(scene, tmp_path / "restore", scene.restore, ("stop", "down", "commit", "start", "api"))
     scene.ends_restored()
 
     plans = scene.real.machines.shell(scene.real.hosts.masters[0].name, "ls -d /var/lib/orchestrator/*/plan.json")
     newest, began_s = max(path.split("/")[-2] for path in plans.split()), time.time()
-    _hand_on(scene, tmp_path / "rollback", ("rollback", newest, *_confirmed(scene)), ("down", "start", "api"))
+    _resume_elsewhere(scene, tmp_path / "rollback", ("rollback", newest, *_confirmed(scene)), ("down", "start", "api"))
     scene.ends_as_before()
     scene.ends_with_new_containers(began_s)
     assert outlived(scene.real) == []
@@ -85,7 +85,7 @@ def test_restore_outlives_a_master_that_loses_power(scene: Scene, laptop: Laptop
     scene.ends_with_new_containers(began_s)
 
 
-def _hand_on(scene: Scene, homes: Path, command: Sequence[str | Path], phases: Sequence[str]) -> None:
+def _resume_elsewhere(scene: Scene, homes: Path, command: Sequence[str | Path], phases: Sequence[str]) -> None:
     """Run a command whose laptop dies in each phase. Each time another goes on that has only the inventory."""
     for phase in phases:
         scene.dies_at(phase, Laptop(homes / phase, None), *command)

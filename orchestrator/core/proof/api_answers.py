@@ -60,7 +60,7 @@ class ApiAnswers(Frozen):
         return self.is_ready and not self.unasked and not self.fault
 
     def with_renewals_of(self, earlier: ApiAnswers) -> ApiAnswers:
-        """Complete the answers to a look `without_watch`."""
+        """These answers with the renewals that an earlier look has seen: a look `without_watch` sees none."""
         return self.model_copy(update={"renewed": earlier.renewed})
 
 

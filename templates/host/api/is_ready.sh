@@ -6,9 +6,8 @@
 {% include "host/lib/readyz.sh" %}
 {% include "host/lib/api_client.sh" %}
 {% include "host/lib/last_words.sh" %}
-# Once it is started, wait here: over a slow line, the next look would come a round trip late. Each question costs
-# processor time that the API server needs for its start. A late answer delays only the controllers, and
-# makes the reported outage longer than the true one.
+# Once it is started, wait here: over a slow line, the next look would come a round trip late. Ask slowly: the
+# API server needs the processor for its start. The pause delays only the controllers, and adds to the reported outage.
 give_up=0
 [ ! -e "$starts" ] || give_up=$(($(date +%s) + 3))
 until find_api "$port" "$@"; [ "$ready" = ok ] || wants_login || [ "$(date +%s)" -ge "$give_up" ]; do sleep 0.7; done

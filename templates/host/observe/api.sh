@@ -26,14 +26,14 @@ table='Accept: application/json;as=Table;g=meta.k8s.io;v=v1'
 rows() { # PATH: a list as the table that kubectl shows, without the objects; the last line is the status
     ask "$1" --header "$table" --write-out '\n%{http_code}'
 }
-is_refused() { # lists the Nodes, and says whether TLS fails
-    rows '/api/v1/nodes?includeObject=None' >"$folder/nodes"
-    is_tls_error $?
-}
+list_nodes() { rows '/api/v1/nodes?includeObject=None' >"$folder/nodes"; }
 unasked=$(access)
 if [ -z "$unasked" ]; then
-    # Twice: a server that ends during the handshake fails in the same way, once.
-    if is_refused && is_refused; then unasked="$kubeconfig does not fit the API server's certificate"; fi
+    list_nodes
+    if is_tls_error $?; then # TLS also fails if the server ends during the handshake, so ask again
+        list_nodes
+        ! is_tls_error $? || unasked="$kubeconfig does not fit the API server's certificate"
+    fi
     case $(tail -n 1 "$folder/nodes") in 401 | 403) unasked="the user of $kubeconfig may not list nodes" ;; esac
     ! wants_login || ready=$(ask /readyz)
 fi

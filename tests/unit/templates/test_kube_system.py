@@ -50,8 +50,8 @@ def test_a_member_that_dies_during_the_look_does_not_run_on_other_data(host: Fak
     with snapshots.start(member, data) as etcd:
         try:
             snapshots.put(member, "/registry/pods/a", b"x")
-            waits_for_its_end = f'[ "$1" = -n ] && shift && kill -9 {etcd.pid} && exec {shutil.which("flock")} "$@"'
-            host.program("flock", waits_for_its_end)
+            kills_etcd_first = f'[ "$1" = -n ] && shift && kill -9 {etcd.pid} && exec {shutil.which("flock")} "$@"'
+            host.program("flock", kills_etcd_first)
             values = volume_values(data, data / "member", member.peer_url, member.client_url)
             facts = host.facts("observe/volume.sh", **values)
             assert etcd.wait(10) == -9
