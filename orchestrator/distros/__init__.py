@@ -16,6 +16,7 @@ KUBLR = Pair(
     ControlKublr(),
     new_master="let Kublr set up the machine first",
     default_units=MappingProxyType({"kubelet": "kublr-kubelet", "runtime": "docker"}),
+    restart_ends_pods=True,
 )
 KUBEADM = Pair(
     EtcdEither(),

@@ -8,11 +8,15 @@ from collections.abc import Mapping
 from dataclasses import replace
 
 from orchestrator.core import timeouts
+from orchestrator.core.hosts.completion import login_candidates
+from orchestrator.core.hosts.distro import Controllers
 from orchestrator.core.hosts.etcd_tools import parse_tools
+from orchestrator.core.hosts.kubelet import parse_kubelet
 from orchestrator.core.hosts.needs import needs_of, read_needs
 from orchestrator.core.hosts.network import parse_names, parse_own_addresses, parse_routed_addresses
 from orchestrator.core.hosts.open_parts import parse_open_parts
 from orchestrator.core.hosts.questions import client_values, peer_values
+from orchestrator.core.hosts.static_pods import CONTROLLERS, files_of
 from orchestrator.core.hosts.view import (
     ApiServer,
     Claim,
@@ -40,6 +44,7 @@ FACTS = {
     " database_unused etcd_version member_links members_on_disk missing_certificates mounts_within owner parent_device"
     " real_paths refusal sudo_logs tools versions wal_disk",
 }
+
 
 _UNIT = re.compile(r"[\w:.\\@-]+", re.ASCII)
 """Units are named in commands for the operator."""
@@ -80,15 +85,17 @@ def read_basics(host: Host, facts: Mapping[str, str], clock_offset_s: float) -> 
         bumped_to=parse_bumps(facts.get("bumped_to", "")) if host.role is not Role.WORKER else 0,
         attempts=parse_attempts(facts.get("attempts", "")),
     )
-    return MasterView(host=host.name, machine=machine, markers=markers)
+    return MasterView(host=host.name, machine=machine, kubelet=parse_kubelet(facts), markers=markers)
 
 
 def look_at_volume(host: Host, view: MasterView) -> Script | None:
     """Make the look at a master's data volume, and at what the control plane needs to start. None if etcd's
     configuration is unknown; a host without a member has only the second part."""
     etcd = view.member.config
-    needs = {"needs": needs_of(view.pods) if view.pods else "", "hung": " ".join(view.machine.hung_runtimes)}
-    if host.role is Role.API and view.pods:
+    lines = [needs_of(view.pods)] if view.pods else []
+    lines += [f"login {path}" for path in login_candidates(host, view) if view.api.is_there]
+    needs = {"needs": "\n".join(lines), "hung": " ".join(view.machine.hung_runtimes)}
+    if host.role is Role.API:
         return Script(file="observe/needs.sh", values={**needs}, timeout_s=timeouts.LOOK_S)
     if etcd is None:
         return None
@@ -173,6 +180,11 @@ def save(view: MasterView) -> Script:
 def start(*units: str) -> Exec:
     """Start the units; do not wait until they are up."""
     return Exec(argv=("systemctl", "start", "--no-block", *units), timeout_s=timeouts.START_UNIT_S, leaves_daemon=True)
+
+
+def controller_pods(view: MasterView) -> Controllers:
+    """Return the controllers among the host's static pods."""
+    return Controllers(pods=tuple(part.value for part in CONTROLLERS if files_of(view.pods, part)))
 
 
 def move(file: str, host: Host, run: str, *files: str) -> Script:

@@ -1,4 +1,7 @@
-"""Kublr's control plane: static pods of a kubelet. An agent supervises that kubelet; Docker is the runtime.
+"""Kublr's control plane: static pods of a kubelet. An agent supervises that kubelet.
+
+Docker stops its containers when it stops. containerd does not, so it stays up, and the run stops the processes instead:
+without kubelet nothing starts them again.
 
 Source: the vendor's page "Backup and restore of etcd database", "Manually restoring a snapshot".
 """
@@ -8,6 +11,9 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 
+from orchestrator.core.hosts.completion import runtime_unit
+from orchestrator.core.hosts.distro import Controllers
+from orchestrator.core.hosts.kubelet import CRI_RUNTIMES
 from orchestrator.core.hosts.view import MasterView
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.finding import Finding, block
@@ -17,9 +23,6 @@ from orchestrator.distros.manifest import read_api
 
 AGENT = "/etc/kublr"
 """The folder of the agent's configuration."""
-
-OTHER_RUNTIMES = frozenset(("containerd", "crio", "cri-o"))
-"""Runtimes that leave their containers running when they stop; Docker's own containerd is one of them."""
 
 
 class ControlKublr:
@@ -40,6 +43,8 @@ class ControlKublr:
         return ((common.service(host.units.kublr),), (common.service(host.units.kubelet),))
 
     def down_units(self, host: Host) -> tuple[tuple[str, ...], ...]:
+        if host.units.runtime in CRI_RUNTIMES:
+            return ()
         # Docker's socket would start Docker again.
         return ((host.units.runtime_socket, common.service(host.units.runtime)),)
 
@@ -59,20 +64,29 @@ class ControlKublr:
     def start_controllers(self, host: Host, view: MasterView, run: str) -> None:
         return None
 
+    def controllers(self, host: Host, view: MasterView) -> Controllers:
+        return common.controller_pods(view)
+
 
 def unfit(host: Host, view: MasterView) -> Iterator[Finding]:
-    """Find why a stop of Kublr's services would not stop the containers too."""
-    runtime = host.units.runtime
+    """Find why the run could not stop Kublr's services and the containers of the control plane."""
+    runtime = runtime_unit(host, view)
+    if view.kubelet.running_on and not view.kubelet.runtime:
+        what = f"pods run on {' and on '.join(view.kubelet.running_on)}, and kubelet's settings name neither"
+        yield block("runtime", host.name, what, "stop the containers of the runtime that kubelet no longer uses")
+    elif runtime not in CRI_RUNTIMES:
+        yield from _docker_unfit(host, view, runtime)
+    yield from common.missing_units(host, view, common.service(host.units.kublr), common.service(host.units.kubelet))
+
+
+def _docker_unfit(host: Host, view: MasterView, runtime: str) -> Iterator[Finding]:
     state = view.machine.units.get(f"{runtime}.service", "not-found")
     if state == "masked":
         yield from common.missing_units(host, view, f"{runtime}.service")
-    elif runtime in OTHER_RUNTIMES or state == "not-found" or "docker" in view.machine.missing_tools:
-        yield block(
-            "runtime",
-            host.name,
-            f"the container runtime is not Docker: the unit {runtime}.service is {state}",
-            "only Docker stops its containers when it stops; set `units.runtime` if its unit has another name",
-        )
+    elif state == "not-found" or "docker" in view.machine.missing_tools:
+        missing = f"the unit {runtime}.service" if state == "not-found" else "the docker command"
+        what = f"no container runtime found: nothing shows that containerd runs the pods, and {missing} is missing"
+        yield block("runtime", host.name, what, "set `units.runtime` to containerd, or to the name of Docker's unit")
     if view.machine.live_restore:
         yield block(
             "live-restore",
@@ -80,4 +94,3 @@ def unfit(host: Host, view: MasterView) -> Iterator[Finding]:
             "Docker keeps containers running when it stops (live-restore): etcd would keep running",
             'set "live-restore": false in /etc/docker/daemon.json, then: systemctl reload docker',
         )
-    yield from common.missing_units(host, view, common.service(host.units.kublr), common.service(host.units.kubelet))

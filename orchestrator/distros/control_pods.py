@@ -8,7 +8,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 
-from orchestrator.core.hosts.static_pods import Part, files_of
+from orchestrator.core.hosts.distro import Controllers
+from orchestrator.core.hosts.static_pods import CONTROLLERS, Part, files_of
 from orchestrator.core.hosts.view import MasterView
 from orchestrator.core.inventory.inventory import Host, Role
 from orchestrator.core.model.call import Script
@@ -16,8 +17,6 @@ from orchestrator.core.model.finding import Finding, warn
 from orchestrator.core.model.header import Values
 from orchestrator.distros import common, host_files
 from orchestrator.distros.manifest import read_api
-
-CONTROLLERS = (Part.CONTROLLER_MANAGER, Part.SCHEDULER)
 
 
 class ControlPods:
@@ -61,7 +60,10 @@ class ControlPods:
 
     def start_controllers(self, host: Host, view: MasterView, run: str) -> Script | None:
         files = files_of(view.pods, *CONTROLLERS)
-        return common.move("release/start.sh", host, run, *files) if files else None
+        return common.move("api/controllers.sh", host, run, *files) if files else None
+
+    def controllers(self, host: Host, view: MasterView) -> Controllers:
+        return common.controller_pods(view)
 
 
 def _absent(host: Host, view: MasterView) -> Iterator[Finding]:

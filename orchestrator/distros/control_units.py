@@ -6,6 +6,7 @@ import posixpath
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
+from orchestrator.core.hosts.distro import Controllers
 from orchestrator.core.hosts.view import MasterView
 from orchestrator.core.inventory.inventory import Host, Role
 from orchestrator.core.model.call import Exec
@@ -56,6 +57,9 @@ class ControlUnits:
     def start_controllers(self, host: Host, view: MasterView, run: str) -> Exec | None:
         present = [unit for unit in _controllers(host) if common.is_there(view, unit)]
         return common.start(*present) if present else None
+
+    def controllers(self, host: Host, view: MasterView) -> Controllers:
+        return Controllers(units=tuple(unit for unit in _controllers(host) if common.is_there(view, unit)))
 
 
 def _is_another(host: Host, unit: str, argv: Sequence[str]) -> Iterator[Finding]:

@@ -42,7 +42,7 @@ class EtcdKublr:
         return replace(view, member=replace(view.member, other_source="`kublr validate`", other_data=other))
 
     def units(self, host: Host) -> tuple[tuple[str, ...], ...]:
-        return ()  # etcd ends with the runtime
+        return ()  # etcd is a pod
 
     def manifests(self, view: MasterView) -> tuple[str, ...]:
         return ()  # the manifests stay: kubelet is down

@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-import re
 from contextlib import suppress
 
 from orchestrator.core.hosts.http import parse_http
 from orchestrator.core.hosts.sockets import parse_address
-from orchestrator.core.hosts.trust import Certificate, Trust
+from orchestrator.core.hosts.trust import Trust, parse_certificates
 from orchestrator.core.hosts.view import LiveMember, member_key
 from orchestrator.etcd.contents import read_uid
 from orchestrator.etcd.members import (
@@ -83,13 +82,9 @@ def _last_parts(answer: str) -> tuple[str, ...]:
 
 def parse_trust(facts: dict[str, str]) -> Trust:
     """Parse the output of `templates/host/lib/certificate.sh` and the lines of sha256sum."""
-    shown = [line.split("\t") for line in facts.get("certificates_shown", "").splitlines()[:2]]  # peer, client
     sums = [line.split("  ", 1) for line in facts.get("shared_files", "").splitlines() if "  " in line]
     return Trust(
-        certificates=tuple(
-            Certificate(path, state, ends, frozenset(re.findall(r"(?:DNS|IP Address):([^,\s]+)", names)))
-            for path, state, ends, names in (columns for columns in shown if len(columns) == 4)
-        ),
+        certificates=parse_certificates(facts.get("certificates_shown", ""), 2),  # peer, client
         files={path: sha256 for sha256, path in sums},
         encryption_keys=_encryption_keys(facts["encryption_keys"]) if "encryption_keys" in facts else None,
     )

@@ -12,6 +12,8 @@ from types import MappingProxyType
 from typing import Protocol
 
 from orchestrator.core import timeouts
+from orchestrator.core.hosts.distro import Controllers
+from orchestrator.core.hosts.kubelet import CRI_RUNTIMES, DOCKER
 from orchestrator.core.hosts.view import MasterView
 from orchestrator.core.inventory.inventory import Host, Role
 from orchestrator.core.model.call import Exec, Script
@@ -115,6 +117,10 @@ class ControlPart(Protocol):
         """Start controller-manager and scheduler; None if they start together with etcd."""
         ...
 
+    def controllers(self, host: Host, view: MasterView) -> Controllers:
+        """Return how the host runs controller-manager and scheduler."""
+        ...
+
 
 @dataclass(frozen=True, slots=True)
 class Pair:
@@ -124,6 +130,7 @@ class Pair:
     control: ControlPart
     new_master: str
     default_units: Mapping[str, str] = field(default_factory=lambda: MappingProxyType({}))
+    restart_ends_pods: bool = False
 
     @property
     def aided(self) -> bool:
@@ -138,16 +145,20 @@ class Pair:
         return self.control.ports
 
     def look_at_host(self, host: Host) -> Script:
-        units = tuple(unit for group in (*self.stop_units(host), *self.down_units(host)) for unit in group)
+        # The runtime is not known yet, and the answer must be the same once it is: a saved plan compares it.
+        docker = host.units.model_copy(update={"runtime": DOCKER})
+        probed = host.model_copy(update={"units": docker}) if host.units.runtime in CRI_RUNTIMES else host
+        units = tuple(unit for group in (*self.stop_units(probed), *self.down_units(probed)) for unit in group)
         etcd = self.etcd.values(host) if host.role in MEMBER_ROLES else {}
         control = self.control.values(host) if host.role is not Role.WORKER else {}
-        values = {"state": host.paths.state, "hosts": host.paths.hosts, **etcd, **control, "units": units}
+        basics = {"state": host.paths.state, "hosts": host.paths.hosts, "kubelet": common.service(host.units.kubelet)}
+        values = {**basics, **etcd, **control, "units": units}
         return Script(file="observe/host.sh", values=values, timeout_s=timeouts.LOOK_S)
 
     def read_host(self, host: Host, facts: dict[str, str], clock_offset_s: float) -> MasterView:
         view = common.read_basics(host, facts, clock_offset_s)
         if host.role is Role.WORKER:
-            return view
+            return replace(view, restart_ends_pods=self.restart_ends_pods)
         pods, findings = read_pods(host, facts)
         view = replace(view, pods=pods, faults=findings)
         view = self.control.read(host, view, facts)
@@ -205,3 +216,6 @@ class Pair:
 
     def start_controllers(self, host: Host, view: MasterView, run: str) -> Exec | Script | None:
         return self.control.start_controllers(host, view, run)
+
+    def controllers(self, host: Host, view: MasterView) -> Controllers:
+        return self.control.controllers(host, view)

@@ -12,7 +12,7 @@ from orchestrator.core.checks.clients import clients
 from orchestrator.core.checks.cluster import addresses_fit, clients_answered, enough_masters, left_out, policy
 from orchestrator.core.checks.etcd import can_be_proven, etcd_fits, versions_fit
 from orchestrator.core.checks.etcd_clients import etcd_clients
-from orchestrator.core.checks.hosts import NEEDED_TOOLS, api_is_known, host_is_usable, tools
+from orchestrator.core.checks.hosts import NEEDED_TOOLS, api_is_known, api_login, host_is_usable, tools
 from orchestrator.core.checks.manual import manual
 from orchestrator.core.checks.members import members_fit
 from orchestrator.core.checks.needs import needs
@@ -63,6 +63,7 @@ def _of_hosts(
             yield from data_volume(host, view, method)
             yield from certificates(host, view)
             yield from needs(host, view)
+            yield from api_login(host, view)
             yield from etcd_fits(host, view, snapshot)
             yield from can_be_proven(host, view)
             if snapshot:
@@ -73,6 +74,7 @@ def _of_hosts(
             yield from host_is_usable(host, view)
             yield from node(host, view)
             yield from needs(host, view)
+            yield from api_login(host, view)
     for host in inventory.workers:
         if host.name in views:
             yield from tools(host, views[host.name], NEEDED_TOOLS)

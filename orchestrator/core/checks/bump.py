@@ -95,9 +95,10 @@ def blind_pods(inventory: Inventory, views: Mapping[str, MasterView], method: Me
         return
     if restart is Restart.NONE:
         left = inventory.workers
-    else:  # where the run restarts the runtime too, its containers end with it
-        seen = [(host, views[host.name].machine.units) for host in inventory.workers if host.name in views]
-        left = tuple(host for host, units in seen if f"{host.units.runtime}.service" not in units)
+    else:
+        left = tuple(
+            host for host in inventory.workers if host.name in views and not views[host.name].restart_ends_pods
+        )
     if left:
         kubelets = "kubelet, " if restart is Restart.NONE else ""
         text = (

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 
+from orchestrator.core.hosts.completion import find_login
 from orchestrator.core.hosts.open_parts import give_to_root
 from orchestrator.core.hosts.view import MasterView
 from orchestrator.core.inventory.inventory import Host, Inventory, Role
 from orchestrator.core.model.finding import Finding, Severity, block, warn
+from orchestrator.core.timeouts import SLOW_REMEDY
 
 NEEDED_TOOLS = frozenset(
     (
@@ -29,18 +31,25 @@ NEEDED_TOOLS = frozenset(
 OLDEST = {"systemd": (219, 0), "coreutils": (8, 22), "util-linux": (2, 23)}
 """What Red Hat 7 and Amazon Linux 2 have. No script uses a younger option without another way."""
 CLOCK_WARN_S, CLOCK_BLOCK_S = 1.0, 30.0
-SILENT_REMEDY = "repair the connection, or leave out a master that is lost: --without HOST"
+SILENT_REMEDY = (
+    "repair the connection; for an overloaded host add --host-timeout SECONDS; "
+    "leave out a master only if it is lost: --without HOST"
+)
 REFUSED_REMEDY = "correct the login: `user:`, `key:` or `sudo:` in the inventory, or the password"
 
 
-def no_answer(inventory: Inventory, why: Mapping[str, str]) -> Iterator[Finding]:
-    """Findings for hosts that did not answer; ``why`` has the reason by host. A lost master is not expected to."""
+def no_answer(inventory: Inventory, why: Mapping[str, str], slow: Collection[str] = ()) -> Iterator[Finding]:
+    """Findings for hosts that did not answer; ``why`` has the reason by host. A lost master is not expected to.
+    ``slow`` are the hosts that are reachable, and took too long."""
     for host in inventory.hosts:
         if host.name not in why or host.role is Role.LEFT_OUT:
             continue
-        if host.role is Role.WORKER:
-            what = f"no answer ({why[host.name]}): it will not be restarted"
-            yield warn("worker-silent", host.name, what, "restart it later with `orchestrator restart-workers`")
+        if host.name in slow:
+            finding = block("slow-host", host.name, f"the host is reachable, but slow: {why[host.name]}", SLOW_REMEDY)
+            yield finding.model_copy(update={"severity": Severity.WARN}) if host.role is Role.WORKER else finding
+        elif host.role is Role.WORKER:
+            what = f"no answer ({why[host.name]}): a restore stays open until this worker is restarted"
+            yield warn("worker-silent", host.name, what, f"if it is gone for good, skip it: --without {host.name}")
         else:
             yield block("no-answer", host.name, f"the host does not answer: {why[host.name]}", SILENT_REMEDY)
 
@@ -117,6 +126,20 @@ def api_is_known(host: Host, view: MasterView) -> Iterator[Finding]:
             "set `units.api_server` or `paths.manifests` to the API server; otherwise: --override api-server",
             can_override=True,
         )
+
+
+def api_login(host: Host, view: MasterView) -> Iterator[Finding]:
+    """Report if the verification cannot log in to this host's API server, or must use another kubeconfig."""
+    if not view.needs.logins:
+        return
+    _, fault = view.needs.logins[0]
+    login = find_login(host, view)
+    if not login:
+        what = f"{fault}: after the restore, objects, watches, controllers and Nodes will not be verified here"
+        yield warn("api-login", host.name, what, "set `paths.kubeconfig` to a kubeconfig on this host")
+    elif fault:
+        what = f"{fault}: the verification reads the API with {login}"
+        yield Finding(name="api-login", severity=Severity.INFO, host=host.name, what=what)
 
 
 def tools(host: Host, view: MasterView, needed: frozenset[str]) -> Iterator[Finding]:

@@ -19,6 +19,7 @@ def node(host: Host, view: MasterView) -> Iterator[Finding]:
     state = view.machine.units.get(kubelet, "")
     if state in ("", "not-found"):
         return  # this host runs no pods, for example etcd alone: it needs no runtime
+    yield from _certificate(host, view)
     if view.markers.hold:
         if state != "active":
             what = f"{kubelet} is {state}: run {view.markers.hold} holds it down"
@@ -26,6 +27,22 @@ def node(host: Host, view: MasterView) -> Iterator[Finding]:
         return
     yield from _kubelet(host, view, kubelet, state)
     yield from _runtime(host, view)
+
+
+def _certificate(host: Host, view: MasterView) -> Iterator[Finding]:
+    """Report an expired client certificate of kubelet, unless `core.checks.needs` reports the same file."""
+    certificate = view.kubelet.certificate
+    if certificate is None or any(other.path == certificate.path for other in view.needs.certificates):
+        return
+    if certificate.state == "expired":
+        what = (
+            f"kubelet's client certificate in {certificate.path} has expired ({certificate.ends}): "
+            "its Node will not become Ready"
+        )
+        remedy = "renew it before the restore"
+        if host.role is Role.WORKER:
+            remedy += f", or skip this worker: --without {host.name}"
+        yield _of(host, block("certificate-expiry", host.name, what, remedy, can_override=True))
 
 
 def _kubelet(host: Host, view: MasterView, unit: str, state: str) -> Iterator[Finding]:
@@ -51,9 +68,11 @@ def _runtime(host: Host, view: MasterView) -> Iterator[Finding]:
         what = f"{name} runs, but does not answer: kubelet can neither stop nor start containers"
         yield _of(host, block("runtime-down", host.name, what, f"systemctl restart {name}", can_override=True))
     states = {unit: state for unit, state in view.machine.runtimes.items() if state != "not-found"}
+    own = f"{host.units.runtime}.service"
+    if view.kubelet.runtime and own in states:  # another runtime that is up does not help
+        states = {own: states[own]}
     if not states or "active" in states.values():
         return
-    own = f"{host.units.runtime}.service"
     unit = own if own in states else min(states)
     what = f"{unit} is {states[unit]}: no container can start"
     if unit in view.machine.units and states[unit] != "masked":  # the run itself starts it

@@ -14,11 +14,12 @@ if TYPE_CHECKING:
 @dataclass(frozen=True, slots=True)
 class Method:
     """The strategy of a restore. ``brings_tool``: etcd's tools on the masters do not matter, because the operator
-    brings ``tool`` or nothing is restored."""
+    brings ``tool`` or nothing is restored. ``takes_over`` is the run that the restore takes over from."""
 
     strategy: StrategyName = "aided"
     brings_tool: bool = False
     tool: Tool | None = None
+    takes_over: str = ""
 
 
 AIDED = Method()

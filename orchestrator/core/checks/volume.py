@@ -54,12 +54,12 @@ def data_volume(host: Host, view: MasterView, method: Method) -> Iterator[Findin
         what = f"{view.volume.mounts_within[0]} is a mount point of its own: it cannot be set aside by a rename"
         yield block("mount-point", host.name, what, "stop etcd, unmount it, and move its files to the volume")
     yield from _log_apart(host, etcd, method)
-    yield from _armed(host, etcd, view)
+    yield from _armed(host, etcd, view, method)
 
 
-def _armed(host: Host, etcd: EtcdConfig, view: MasterView) -> Iterator[Finding]:
+def _armed(host: Host, etcd: EtcdConfig, view: MasterView, method: Method) -> Iterator[Finding]:
     """Blocks if a file would make etcd's next start do something, or if etcd's certificates cannot be read."""
-    for name in ("restore.db", "command"):
+    for name in ("command",) if method.takes_over else ("restore.db", "command"):  # a take-over renames restore.db
         if name in view.volume.data_entries:
             yield block(
                 "armed",

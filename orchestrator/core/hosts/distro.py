@@ -3,11 +3,20 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import dataclass
 from typing import Protocol
 
 from orchestrator.core.hosts.view import MasterView
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.call import Exec, Script
+
+
+@dataclass(frozen=True, slots=True)
+class Controllers:
+    """A host's controller-manager and scheduler, by the names of their static pods' programs or of their units."""
+
+    pods: tuple[str, ...] = ()
+    units: tuple[str, ...] = ()
 
 
 class Distro(Protocol):
@@ -26,6 +35,11 @@ class Distro(Protocol):
     @property
     def api_apart(self) -> bool:
         """Whether API servers may have hosts of their own."""
+        ...
+
+    @property
+    def restart_ends_pods(self) -> bool:
+        """Whether a restart of a worker's services is meant to end its containers, as a restart of Docker does."""
         ...
 
     @property
@@ -111,5 +125,9 @@ class Distro(Protocol):
         ...
 
     def start_controllers(self, host: Host, view: MasterView, run: str) -> Exec | Script | None:
-        """Starts controller-manager and scheduler after the workers are Ready; None if they start earlier."""
+        """Starts controller-manager and scheduler after the API server; None if they start with etcd."""
+        ...
+
+    def controllers(self, host: Host, view: MasterView) -> Controllers:
+        """Return how the host runs controller-manager and scheduler."""
         ...

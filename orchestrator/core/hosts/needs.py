@@ -6,7 +6,7 @@ import posixpath
 from collections.abc import Iterable, Iterator, Mapping
 
 from orchestrator.core.hosts.static_pods import Part, StaticPod
-from orchestrator.core.hosts.trust import Certificate, StartNeeds
+from orchestrator.core.hosts.trust import StartNeeds, parse_certificates
 
 KUBELET = "/etc/kubernetes/kubelet.conf"
 """kubelet's own kubeconfig (Kubernetes documentation, "PKI certificates and requirements")."""
@@ -56,7 +56,7 @@ def users_of(path: str, pods: Iterable[StaticPod]) -> str:
     return " and ".join(dict.fromkeys(pod.part or pod.name for pod in named)) or "kubelet"
 
 
-FACTS = {"lib/needs.sh": "kubeconfig_servers missing_needs needed_certificates"}
+FACTS = {"lib/needs.sh": "kubeconfig_servers logins missing_needs needed_certificates"}
 _NEEDS_MAX = 1000
 """Each may become a finding. A control plane has about 50."""
 
@@ -64,14 +64,12 @@ _NEEDS_MAX = 1000
 def read_needs(facts: Mapping[str, str]) -> StartNeeds:
     """Parse the output of `templates/host/lib/needs.sh`."""
     missing = [line.partition(" ")[::2] for line in facts.get("missing_needs", "").splitlines()[:_NEEDS_MAX]]
-    shown = [line.split("\t") for line in facts.get("needed_certificates", "").splitlines()[:_NEEDS_MAX]]
+    logins = [line.partition(" ")[::2] for line in facts.get("logins", "").splitlines()[:_NEEDS_MAX]]
     servers = [line.partition(" ")[::2] for line in facts.get("kubeconfig_servers", "").splitlines()[:_NEEDS_MAX]]
     return StartNeeds(
-        certificates=tuple(
-            Certificate(path, state, ends, frozenset())
-            for path, state, ends, _ in (columns for columns in shown if len(columns) == 4)
-        ),
+        certificates=parse_certificates(facts.get("needed_certificates", ""), _NEEDS_MAX),
         missing_files=tuple(what for kind, what in missing if kind == "file"),
         missing_images=tuple(what for kind, what in missing if kind == "image"),
         servers=tuple(servers),
+        logins=tuple(logins),
     )

@@ -17,6 +17,9 @@ class Part(StrEnum):
     ETCD = "etcd"
 
 
+CONTROLLERS = (Part.CONTROLLER_MANAGER, Part.SCHEDULER)
+
+
 @dataclass(frozen=True, slots=True)
 class StaticPod:
     """One manifest that kubelet runs, or that an open run has moved out of kubelet's sight.

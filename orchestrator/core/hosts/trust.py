@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from dataclasses import dataclass, field
 
 
@@ -15,6 +16,15 @@ class Certificate:
     state: str
     ends: str
     names: frozenset[str]
+
+
+def parse_certificates(text: str, limit: int) -> tuple[Certificate, ...]:
+    """Parse at most ``limit`` lines of `templates/host/lib/certificate.sh`."""
+    rows = (line.split("\t") for line in text.splitlines()[:limit])
+    return tuple(
+        Certificate(path, state, ends, frozenset(re.findall(r"(?:DNS|IP Address):([^,\s]+)", names)))
+        for path, state, ends, names in (row for row in rows if len(row) == 4)
+    )
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,9 +41,11 @@ class Trust:
 @dataclass(frozen=True, slots=True)
 class StartNeeds:
     """What the control plane of a host needs to start again: its certificates, and the files and images that are
-    missing. ``servers`` are the path of a kubeconfig and the URL of an API server in it. Empty if it was not asked."""
+    missing. ``servers`` are the path of a kubeconfig and the URL of an API server in it. ``logins`` are kubeconfigs,
+    each with the reason why it gives no login to the API server, or an empty one. Empty if it was not asked."""
 
     certificates: tuple[Certificate, ...] = ()
     missing_files: tuple[str, ...] = ()
     missing_images: tuple[str, ...] = ()
     servers: tuple[tuple[str, str], ...] = ()
+    logins: tuple[tuple[str, str], ...] = ()

@@ -10,6 +10,7 @@ from dataclasses import dataclass, field
 
 from orchestrator.core.hosts.etcd_config import EtcdConfig
 from orchestrator.core.hosts.etcd_tools import Tool
+from orchestrator.core.hosts.kubelet import Kubelet
 from orchestrator.core.hosts.static_pods import StaticPod
 from orchestrator.core.hosts.trust import StartNeeds, Trust
 from orchestrator.core.model.finding import Finding
@@ -225,14 +226,16 @@ class RunMarkers:
 
 @dataclass(frozen=True, slots=True)
 class MasterView:
-    """One host as observed; a worker has only the machine and the markers.
+    """One host as observed; a worker has only the machine, its kubelet and the markers.
 
     ``pods`` are what its kubelet runs from files, ``named`` the files that its units name. ``faults`` say why a
     configuration could not be read or used; ``unfit`` says what else a restore needs and does not find.
+    ``restart_ends_pods``: on this worker, the policy `services` also ends containers that have old watches.
     """
 
     host: str
     machine: MachineView = MachineView()
+    kubelet: Kubelet = field(default_factory=Kubelet)
     volume: VolumeView = VolumeView()
     member: MemberView = MemberView()
     api: ApiServer = ApiServer()
@@ -242,6 +245,7 @@ class MasterView:
     markers: RunMarkers = RunMarkers()
     faults: tuple[Finding, ...] = ()
     unfit: tuple[Finding, ...] = ()
+    restart_ends_pods: bool = False
 
 
 def owner_of(view: MasterView, all_masters: Iterable[MasterView]) -> str:

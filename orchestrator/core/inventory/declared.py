@@ -77,7 +77,9 @@ class Units(_Model):
 
     kublr: UnitName = Field("kublr", description="Kublr's agent; it starts kubelet and runtime.")
     kubelet: UnitName = Field("kubelet", description="The kubelet. Default with kublr: kublr-kubelet.")
-    runtime: UnitName = Field("containerd", description="The container runtime. Default with kublr: docker.")
+    runtime: UnitName = Field(
+        "containerd", description="The container runtime. Default: the one that runs the host's pods."
+    )
     runtime_socket: UnitName = Field("docker.socket", description="The socket that can start the runtime.")
     etcd: UnitName = Field("etcd", description="etcd, if it is a unit (systemd, kubeadm).")
     api_server: UnitName = Field(
@@ -103,7 +105,8 @@ class Paths(_Model):
     )
     kubeconfig: HostPath = Field(
         "/etc/kubernetes/admin.conf",
-        description="A kubeconfig on hosts with an API server, with certificate or token, for the proof of the API.",
+        description="A kubeconfig on hosts with an API server, with certificate or token, for the proof of the API. "
+        "If the default is missing, another one on the host is used.",
     )
 
 
@@ -134,7 +137,7 @@ class HostDeclaration(Settings):
     """One host: its address and its own settings."""
 
     address: Address = Field(description="IP address or DNS name that the laptop (or bastion) connects to.")
-    node: Name | None = Field(None, description="Name of its Kubernetes Node. Default: the host's name.")
+    node: Name | None = Field(None, description="Name of its Kubernetes Node. Default: found on the host.")
 
 
 class Group(_Model):

@@ -23,14 +23,24 @@ class Role(StrEnum):
     """The role of a host in the restore.
 
     A master has an etcd member, an api host only an API server. A master that is lost, and that the operator
-    excludes, is left out; the file does not say so, the command does.
+    excludes, is left out, and such a worker is skipped; the file does not say so, the command does.
     """
 
     MASTER = "master"
     LEFT_OUT = "left-out"
     WORKER = "worker"
+    SKIPPED = "skipped"
     BASTION = "bastion"
     API = "api"
+
+
+_WITHOUT = {
+    Role.MASTER: Role.LEFT_OUT,
+    Role.LEFT_OUT: Role.LEFT_OUT,
+    Role.WORKER: Role.SKIPPED,
+    Role.SKIPPED: Role.SKIPPED,
+}
+"""The role that `--without` gives a host."""
 
 
 class Host(Settings):
@@ -80,13 +90,18 @@ class Inventory(_Model):
         """The lost masters: no step runs on them, and no barrier waits for them."""
         return self.of_role(Role.LEFT_OUT)
 
+    @property
+    def skipped(self) -> tuple[Host, ...]:
+        """The workers that are gone for good: nothing connects to them, and nothing waits for their Nodes."""
+        return self.of_role(Role.SKIPPED)
+
     def leave_out(self, names: Collection[str]) -> Self:
-        """Return the same cluster without these masters. Raises UsageError if a host is not a master."""
+        """Return the same cluster without these masters and workers. Raises UsageError for any other host."""
         for name in names:
-            if self.host(name).role not in (Role.MASTER, Role.LEFT_OUT):
-                raise UsageError(f"{name} is not a master: only a master can be left out")
+            if self.host(name).role not in _WITHOUT:
+                raise UsageError(f"{name} is neither a master nor a worker: only those can be left out")
         hosts = tuple(
-            host.model_copy(update={"role": Role.LEFT_OUT}) if host.name in names else host for host in self.hosts
+            host.model_copy(update={"role": _WITHOUT[host.role]}) if host.name in names else host for host in self.hosts
         )
         return self.model_copy(update={"hosts": hosts})
 

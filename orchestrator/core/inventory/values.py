@@ -56,6 +56,11 @@ def _known_distribution(value: object, info: ValidationInfo) -> object:
     return str(value)
 
 
+def is_host_path(text: str) -> bool:
+    """Return whether an inventory accepts this text, unchanged, as a path on a host."""
+    return re.fullmatch(_PATH_PATTERN, text) is not None
+
+
 def host_path(value: str) -> str:
     """Accept an absolute, normalised path. Raises ValueError with the path that was probably meant."""
     if re.fullmatch(_PATH_PATTERN, value):

@@ -16,10 +16,12 @@ from orchestrator.core.hosts.facts import parse_facts
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.model.step_name import PhaseName
-from orchestrator.core.text import whole_number
+from orchestrator.core.text import printable, whole_number
 from orchestrator.core.timeouts import RENEWAL_S, SERVED_LOOK_S
 from orchestrator.etcd.api_groups import NOT_SERVED, served_as
 from orchestrator.etcd.frozen import Frozen
+
+API_READY = "api/is_ready.sh"
 
 _NAMES = """
 certificatesigningrequests controllerrevisions csinodes csistoragecapacities endpoints endpointslices events ipaddresses
@@ -77,7 +79,7 @@ def api_looks(plan: Plan) -> dict[str, Script]:
     return {
         look.host: _look(plan, look.host, look.call)
         for look in asked
-        if isinstance(look.call, Script) and look.call.file == "api/is_ready.sh"
+        if isinstance(look.call, Script) and look.call.file == API_READY
     }
 
 
@@ -123,14 +125,18 @@ def read_api(host: str, printed: str) -> ApiAnswers:
     if status != "200" or nodes is None:
         return found.model_copy(update={"fault": f"no list of nodes (HTTP {status or '000'})"})
     leases = {"kube-controller-manager": facts.get("controller_manager"), "kube-scheduler": facts.get("scheduler")}
-    if silent := [name for name, text in leases.items() if text is not None and not text.strip()]:
-        return found.model_copy(update={"fault": f"no answer about the lease of {silent[0]}"})
+    leaders = {}
+    for name, text in leases.items():
+        try:
+            leaders[name] = None if text is None else _revision(text)
+        except LookupError:
+            return found.model_copy(update={"fault": f"no answer about the lease of {name}"})
     return found.model_copy(
         update={
             "counts": dict(_counts(facts.get("counts", ""))),
             "renewed": tuple(facts.get("renewed", "").split()),
             "nodes": nodes,
-            "leaders": {name: _revision(text or "") for name, text in leases.items()},
+            "leaders": leaders,
         }
     )
 
@@ -158,7 +164,27 @@ def _counts(text: str) -> Iterable[tuple[str, int | None]]:
 
 
 def _revision(body: str) -> int | None:
-    with suppress(ValueError, KeyError, TypeError, RecursionError):
-        found: dict[str, Any] = json.loads(body)
-        return int(found["metadata"]["resourceVersion"]) if found["kind"] == "Lease" else None
-    return None
+    """Return the revision of the lease in an answer; None if there is no such lease. Raises LookupError."""
+    lease = single_object(body)
+    try:
+        return None if lease is None else int(lease["metadata"]["resourceVersion"])
+    except (ValueError, TypeError) as error:
+        raise LookupError("its resourceVersion is not a number") from error
+
+
+def single_object(body: str) -> dict[str, Any] | None:
+    """Return the object in an API server's list of one, with its kind; None if the list is empty.
+
+    The scripts in plans of earlier releases ask for the object itself, so that is accepted too. Raises LookupError for
+    a refusal, and for anything that is not an object.
+    """
+    try:
+        answer = json.loads(body)
+        kind = answer["kind"]
+        if kind == "Status":
+            raise LookupError(printable(f"the API server says: {answer.get('message', '')}"[:200]))
+        if not kind.endswith("List"):
+            return dict(answer)
+        return {**answer["items"][0], "kind": kind.removesuffix("List")} if answer["items"] else None
+    except (ValueError, TypeError, AttributeError, RecursionError) as error:
+        raise LookupError("the API server's answer is not an object") from error

@@ -5,14 +5,16 @@ An exit status does not count if a look at the host can say more.
 
 from __future__ import annotations
 
+import json
 from collections.abc import Sequence
 
 from orchestrator.core.hosts.facts import parse_facts
 from orchestrator.core.hosts.http import parse_http
-from orchestrator.core.model.outcome import Answer, Output, Verdict
+from orchestrator.core.model.outcome import Answer, Failure, Output, Verdict
 from orchestrator.core.model.plan import Judge, Probe
 from orchestrator.core.model.restored import Restored
 from orchestrator.core.proof.agreement import judge_equal, read_answers
+from orchestrator.core.proof.api_answers import single_object
 from orchestrator.core.proof.restored import Shown, judge_member, judge_together
 from orchestrator.core.text import whole_number
 from orchestrator.etcd.kubernetes import read_lease, read_node
@@ -27,7 +29,8 @@ def judge(probe: Probe, outputs: Sequence[Output]) -> Verdict:
         return _judge_node(answers)
     silent = {host: _failure(output) for host, output in answers if output.failure}
     if silent:
-        return Verdict(Answer.UNKNOWN, silent)
+        slow = tuple(host for host, output in answers if output.failure is Failure.TIMEOUT)
+        return Verdict(Answer.UNKNOWN, silent, slow=slow)
     if probe.judge is Judge.EXIT:
         return _judge_exit(answers)
     if probe.judge is Judge.EQUAL:
@@ -101,28 +104,40 @@ def _judge_node(answers: list[tuple[str, Output]]) -> Verdict:
     since = whole_number((restarted.text.split() or [""])[-1])
     if not since:
         return Verdict(Answer.NO, {worker: "it does not say when it was restarted"})
-    reasons = [_node_reason(output, since) for _, output in answers[1:] if not output.failure]
+    reasons, faults = [], []
+    for _, output in answers[1:]:
+        try:
+            reasons += [] if output.failure else [_node_reason(output, since)]
+        except (AnswerError, ObjectError, LookupError) as error:  # a host that cannot read the Node has no vote
+            faults.append(f"cannot read its Node: {error}")
     if 2 * reasons.count("") > len(reasons):  # no master alone decides that the next workers may restart
         return Verdict(Answer.YES)
-    return Verdict(Answer.NO, {worker: next(filter(None, reasons), "no master knows its Node")})
+    return Verdict(Answer.NO, {worker: next(filter(None, (*reasons, *faults)), "no master knows its Node")})
 
 
 def _node_reason(output: Output, since: int) -> str:
-    """Return why that Node is not back; empty if it is.
+    """Return why that Node is not back; empty if it is. Raises AnswerError, ObjectError or LookupError.
 
     ``since`` is in seconds since 1970 by the worker's own clock, like the lease's renewal.
     """
     facts = parse_facts(output.text)
-    try:
-        lease = read_lease(facts.get("served_lease", "").encode() or _value(facts.get("leases", "")))
-        node = read_node(facts.get("served_node", "").encode() or _value(facts.get("minions", "")))
-    except (AnswerError, ObjectError, LookupError) as error:
-        return f"cannot read its Node: {error}"
+    lease = read_lease(_listed(facts.get("served_lease", "")) or _value(facts.get("leases", "")))
+    node = read_node(_listed(facts.get("served_node", "")) or _value(facts.get("minions", "")))
     if lease.renewed_at_utc is None or lease.renewed_at_utc.timestamp() < since:
         return "its Node's lease was not renewed since the restart"
     if node.ready != "True":
         return "its Node is not Ready"
     return ""
+
+
+def _listed(answer: str) -> bytes:
+    """Return the object in an API server's answer; empty without an answer. Raises LookupError."""
+    if not answer.strip():
+        return b""
+    found = single_object(answer)
+    if found is None:
+        raise LookupError("the API server does not have it")
+    return json.dumps(found).encode()
 
 
 def _value(answer: str) -> bytes:

@@ -85,7 +85,7 @@ def judge_alive(plan: Plan, answers: Sequence[ApiAnswers], proof: Mapping[str, s
 def judge_servers(plan: Plan, answers: Sequence[ApiAnswers]) -> tuple[ApiFailure, ...]:
     """What is wrong with API servers, watches and Nodes. Leaves out the controllers, which come back last."""
     asked = [it for it in answers if it.is_asked]
-    gone = {host.node for host in plan.inventory.left_out}
+    gone = {host.node for host in (*plan.inventory.left_out, *plan.inventory.skipped)}
     return (*_silent(answers), *_nodes_down(asked, gone), *_stale_watches(asked, gone))
 
 

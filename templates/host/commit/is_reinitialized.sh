@@ -3,10 +3,18 @@
 # values: state run data
 before=$state/$run/result.before
 [ -e "$before" ] || { echo "not scheduled yet"; exit 1; }
-not_yet() {
+last_log_line() {
+    # shellcheck disable=SC2012 # the names of pods have no blanks
+    newest=$(ls -t /var/log/pods/kube-system_k8s-etcd-*/etcd/*.log 2>/dev/null | head -n 1)
+    if [ -n "$newest" ] && [ ! -L "$newest" ]; then # a CRI runtime's lines are TIME STREAM TAG TEXT; Docker's files are links
+        [ ! "$newest" -nt "$before" ] || tail -n 1 "$newest" | cut -d ' ' -f 4-
+        return
+    fi
     newest=$(timeout 10 docker ps --all --quiet --filter name=k8s_etcd_k8s-etcd- 2>/dev/null | head -n 1)
-    said=
-    [ -z "$newest" ] || said=$(timeout 10 docker logs --since "$(stat -c %Y "$before")" --tail 1 "$newest" 2>&1 | head -c 300)
+    [ -z "$newest" ] || timeout 10 docker logs --since "$(stat -c %Y "$before")" --tail 1 "$newest" 2>&1
+}
+not_yet() {
+    said=$(last_log_line | head -c 300)
     echo "$1${said:+; its log: $said}"
     exit 1
 }

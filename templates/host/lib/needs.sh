@@ -1,11 +1,13 @@
 {% include "host/lib/certificate.sh" %}
 {% include "host/lib/images.sh" %}
+{% include "host/lib/kubeconfig.sh" %}
 # needs_facts: what the control plane needs when it starts again, and what of that is missing or ends soon.
 # A line of NEEDS is one of these:
 #   file PATH          it must be there
 #   certificate PATH   it must be valid, if it is there
 #   kubeconfig PATH    its client certificate must be, in the file or in another one that it names
 #   image NAME FULL    a container runtime must have it under one of these names
+#   login PATH         a kubeconfig that may give a login to the API server; the first that does is enough
 needs_facts() {
     {
         echo "$needs" | while read -r kind what full; do
@@ -20,7 +22,7 @@ needs_facts() {
         case $kind in
         certificate) certificate "$what" <"$what" ;;
         kubeconfig) # it may have a token instead
-            text=$(client_certificate "$what")
+            text=$(kubeconfig=$what && kubeconfig_file client-certificate)
             [ -z "$text" ] || echo "$text" | certificate "$what"
             ;;
         esac
@@ -30,13 +32,12 @@ needs_facts() {
         [ "$kind" = kubeconfig ] && [ -r "$what" ] || continue
         while read -r name value; do [ "$name" != server: ] || echo "$what $value"; done <"$what"
     done
+    told logins
+    echo "$needs" | while read -r kind kubeconfig _; do
+        [ "$kind" = login ] || continue
+        unusable=$(why_unusable)
+        echo "$kubeconfig $unusable"
+        [ -n "$unusable" ] || break
+    done
     told
-}
-client_certificate() { # KUBECONFIG: only the certificate, never the key
-    while read -r name value; do
-        case $name in
-        client-certificate-data:) echo "$value" | base64 -d 2>/dev/null ;;
-        client-certificate:) [ ! -r "$value" ] || cat "$value" ;;
-        esac
-    done <"$1"
 }

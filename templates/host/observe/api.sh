@@ -72,6 +72,6 @@ while [ "$waited" -lt "$seconds" ] && kill -0 "$watcher" 2>/dev/null && [ "$(ren
     waited=$((waited + 1))
 done
 renewed | fact renewed
-ask "$leases/kube-system/leases/kube-controller-manager" | fact controller_manager
-ask "$leases/kube-system/leases/kube-scheduler" | fact scheduler
+ask_for "$leases/kube-system/leases" kube-controller-manager | fact controller_manager
+ask_for "$leases/kube-system/leases" kube-scheduler | fact scheduler
 fact nodes <"$folder/nodes"

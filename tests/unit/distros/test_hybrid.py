@@ -22,6 +22,7 @@ from orchestrator.core.plans.master import masters_of
 from orchestrator.core.plans.restore import Restore, strategy_of
 from orchestrator.core.plans.undo import abort, rollback
 from orchestrator.core.plans.undo.target import Left, Undone
+from orchestrator.core.plans.workers import Workers
 from orchestrator.distros import KUBEADM
 from orchestrator.distros.recognition import etcd_is
 from tests.unit import builders
@@ -161,7 +162,7 @@ API = Host(name="api-1", role=Role.API, address="10.20.0.31", node="api-1")
 
 def cluster(*, apart: bool) -> tuple[Inventory, dict[str, MasterView]]:
     """Three masters with etcd's unit; their API servers beside it, or one on a host of its own."""
-    declared, views = builders.inventory(restart=Restart.NONE), builders.masters()
+    declared, views = builders.inventory(restart=Restart.NONE), builders.masters(quorum=True)
     tool = Tool(ToolPlace.HOST, "/usr/local/bin/etcdutl", "3.5.25")
     units = {"etcd.service": "active"} | ({} if apart else {"kublr-kubelet.service": "active"})
     own = {"pods": (), "is_there": False} if apart else {"pods": tuple(pod for pod in PODS if pod.part != "etcd")}
@@ -191,8 +192,8 @@ def test_a_master_stops_pods_then_etcd_then_kubelet() -> None:
         "stop": ["stop.hold", "stop.pods", "stop.processes"],
         "down": ["down.last", "down.unit.etcd", "down.unit.kublr-kubelet", "down.processes"],
         "start": ["start.lift", "start.services"],
-        "api": ["api.proven", "api.start"],
-        "release": ["release.start", "release.hold", "release.claim"],
+        "api": ["api.proven", "api.start", "api.wait", "api.controllers"],
+        "release": ["release.hold", "release.claim"],
     }
     (start,) = (step.act for step in phases[PhaseName.START].steps if step.id == "start.services/master-1")
     assert isinstance(start, Script)
@@ -211,8 +212,8 @@ def test_hosts_apart_stop_and_start_in_order() -> None:
     assert steps(phases, "api-1") == {
         "stop": ["stop.hold", "stop.pods", "stop.processes"],
         "down": ["down.unit.kubelet"],
-        "api": ["api.lift", "api.start"],
-        "release": ["release.start", "release.hold"],
+        "api": ["api.lift", "api.start", "api.wait", "api.controllers"],
+        "release": ["release.hold"],
     }
     (start,) = (step.act for step in phases[PhaseName.API].steps if step.id == "api.start/api-1")
     assert isinstance(start, Script)
@@ -236,6 +237,13 @@ def test_the_leader_waits_longer_than_a_member_that_waits_in_vain() -> None:
     phases = Restore(declared, views, KUBEADM, way, RUN, LAPTOP).phases()
     acts = [step.act for phase in phases for step in phase.steps if step.name == "down.last"]
     assert {act.values["seconds"] for act in acts if isinstance(act, Script)} == {"23"}
+
+
+def test_hosts_without_a_member_are_asked_for_the_nodes_of_workers() -> None:
+    declared, views = cluster(apart=True)
+    step = Workers(declared.with_restart(Restart.SERVICES), views, KUBEADM, RUN, with_masters=False).phase().steps[0]
+    assert step.done_if is not None
+    assert [look.host for look in step.done_if.looks] == ["worker-1", "master-1", "master-2", "master-3", "api-1"]
 
 
 def test_a_start_does_not_wait_for_a_quorum() -> None:
@@ -282,7 +290,7 @@ def test_a_way_back_starts_the_api_servers_of_other_hosts(
     asides = {
         name: act.values["aside"] for name, act in acts.items() if isinstance(act, Script) and "aside" in act.values
     }
-    assert asides == dict.fromkeys(("api.start", "release.start"), f"{FOLDER}.kr-{moved_by}")
+    assert asides == dict.fromkeys(("api.start", "api.controllers"), f"{FOLDER}.kr-{moved_by}")
     lift = acts["api.lift"]
     assert isinstance(lift, Script)
     assert lift.values["undone"] == moved_by, "whose hold it is"

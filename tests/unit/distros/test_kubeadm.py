@@ -96,7 +96,7 @@ def test_what_cannot_be_restored_is_told() -> None:
 
 
 def planned(*, checks_peers: bool = True) -> Restore:
-    cluster, views = builders.inventory(), builders.masters()
+    cluster, views = builders.inventory(), builders.masters(quorum=True)
     etcd = views["master-2"].member.config
     assert etcd
     views["master-2"] = altered(views["master-2"], config=replace(etcd, checks_peers=checks_peers))
@@ -120,8 +120,11 @@ def test_pods_go_together_and_come_back_tier_by_tier() -> None:
     assert moves(phases[PhaseName.STOP].steps) == [("stop.pods", (*controllers, "kube-apiserver.yaml"))]
     assert moves(phases[PhaseName.DOWN].steps) == [("down.pods", ("etcd.yaml",))]
     assert moves(phases[PhaseName.START].steps) == [("start.admit", ("etcd.yaml",))]
-    assert moves(phases[PhaseName.API].steps) == [("api.start", ("kube-apiserver.yaml",))]
-    assert moves(phases[PhaseName.RELEASE].steps) == [("release.start", controllers)]
+    assert moves(phases[PhaseName.API].steps) == [
+        ("api.start", ("kube-apiserver.yaml",)),
+        ("api.controllers", controllers),
+    ]
+    assert moves(phases[PhaseName.RELEASE].steps) == [], "a failed worker must not keep anything down"
     stop, down = (
         [step.name for step in phases[name].steps if step.host == "master-1"]
         for name in (PhaseName.STOP, PhaseName.DOWN)

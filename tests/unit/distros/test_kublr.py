@@ -255,7 +255,7 @@ def test_the_looks_name_this_hosts_own_paths() -> None:
     assert look.file == "observe/host.sh"
     paths = {"state": "/s", "agent": "/k/kublr", "manifests": "/m", "hosts": "/h"}
     units = ("kublr.service", "kublr-kubelet.service", "docker.socket", "docker.service")
-    assert look.values == paths | {"units": units}
+    assert look.values == paths | {"kubelet": "kublr-kubelet.service", "units": units}
     volume = KUBLR.look_at_volume(own, read())
     assert volume is not None
     assert {

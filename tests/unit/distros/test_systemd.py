@@ -246,8 +246,9 @@ def test_api_servers_elsewhere_are_down_before_the_data_is_touched() -> None:
         (PhaseName.STOP, "stop.processes"),
         (PhaseName.API, "api.lift"),
         (PhaseName.API, "api.start"),
+        (PhaseName.API, "api.wait"),
+        (PhaseName.API, "api.controllers"),
         (PhaseName.WORKERS, "workers.pods"),
-        (PhaseName.RELEASE, "release.start"),
         (PhaseName.RELEASE, "release.hold"),
     ]
     assert looked_at(phases[PhaseName.STOP].barrier) == [*masters, "api-1"] == looked_at(phases[PhaseName.DOWN].barrier)

@@ -23,7 +23,7 @@ from tests.unit.templates.https import OLD_CURL, https_server
 
 NAME = "cp.lab"
 NODE_LEASES = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases"
-LEADERS = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases/"
+LEADERS = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases?fieldSelector=metadata.name%3D"
 SECRET = "a-secret-in-a-table"
 TOKEN = "eyJhbGciOiJSUzI1NiJ9.a-b_c"
 NEEDED = "cat env grep head mkdir openssl printf rm sed sh sort tail timeout tr wc"
@@ -68,8 +68,8 @@ class Api(BaseHTTPRequestHandler):
             self._send(401, {"kind": "Status", "reason": self.fakes.refusal})
         elif parts.path == NODE_LEASES and "watch=1" in parts.query:
             self._watch(parts.query)
-        elif parts.path != self.fakes.hangs_up_on:
-            self._send(*self._answer(parts.path))
+        elif self.path != self.fakes.hangs_up_on:
+            self._send(*self._answer(self.path if self.path.startswith(LEADERS) else parts.path))
 
     def _answer(self, path: str) -> tuple[int, dict[str, Any]]:
         answers: dict[str, tuple[int, dict[str, Any]]] = {
@@ -79,7 +79,11 @@ class Api(BaseHTTPRequestHandler):
             "/apis/example.com": (200, {"versions": [{"groupVersion": f"example.com/{it}"} for it in ("v3", "v2")]}),
             "/apis/example.com/v2/widgets": (200, _table([["a", "", ""]])),
             NODE_LEASES: (200, _table([["m1", "", ""]], more=1)),
-            f"{LEADERS}kube-scheduler": (200, {"kind": "Lease", "metadata": {"resourceVersion": "871"}}),
+            f"{LEADERS}kube-scheduler": (
+                200,
+                {"kind": "LeaseList", "items": [{"metadata": {"resourceVersion": "871"}}]},
+            ),
+            f"{LEADERS}kube-controller-manager": (200, {"kind": "LeaseList", "items": []}),
         }
         return answers.get(path, (404, {"kind": "Status", "metadata": {}, "code": 404}))
 

@@ -229,6 +229,16 @@ def test_a_start_that_fails_leaves_nothing_behind(host: FakeHost, server: Server
     assert not (host.folder / "witnessed").exists()
 
 
+def test_ready_api_server_needs_its_controllers(asking: FakeHost, server: Server) -> None:
+    asking.program(
+        "systemctl", 'case "$*" in *kube-scheduler*) echo ActiveState=failed ;; *) echo ActiveState=active ;; esac'
+    )
+    api = {"port": server.port, "starts": "", "addresses": ("127.0.0.1",)}
+    assert asking.look("api/is_ready.sh", **api, controller_units="kube-controller-manager.service").returncode == 0
+    ended = asking.look("api/is_ready.sh", **api, controller_units="a.service kube-scheduler.service")
+    assert (ended.returncode, ended.stdout) == (1, "kube-scheduler.service does not run\n")
+
+
 def test_an_api_server_that_is_ready(asking: FakeHost, server: Server) -> None:
     assert asking.look("api/is_ready.sh", port=server.port, starts="", addresses=("127.0.0.1",)).returncode == 0
     assert (

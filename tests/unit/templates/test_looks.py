@@ -166,7 +166,7 @@ def test_live_restore_is_asked_of_runtime_unit(host: FakeHost) -> None:
     host.program("systemctl", 'case "$*" in *ExecStart*docker.service) echo dockerd --live-restore ;; esac')
     host.program("docker", "echo Live Restore Enabled: true")
     assert observed(host).machine.live_restore
-    asked = [call for call in host.calls if "ExecStart" in call or "is-active --quiet --" in call]
+    asked = [call for call in host.calls if "=ExecStart " in call or "is-active --quiet --" in call]
     assert asked == [
         "systemctl show --property=ExecStart -- docker.service",
         "systemctl is-active --quiet -- docker.service",

@@ -193,7 +193,7 @@ def test_containers_that_keep_old_watches_are_a_finding(
 
 def test_containers_that_end_with_their_runtime_are_not_blind() -> None:
     cluster = with_policy("off").with_restart(Restart.SERVICES)
-    views = {name: altered(view, units={"docker.service": "active"}) for name, view in kubeadm_like(cluster).items()}
+    views = {name: altered(view, restart_ends_pods=True) for name, view in kubeadm_like(cluster).items()}
     assert list(blind_pods(cluster, views, MANUAL)) == []
 
 

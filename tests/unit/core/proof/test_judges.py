@@ -102,7 +102,9 @@ def test_one_member_and_all_members() -> None:
 
 def test_silent_member_makes_verdict_unknown() -> None:
     outputs = [Output(0, printed(**PROVEN)), Output(None, failure=Failure.TIMEOUT)]
-    assert judge(probe("a", "b", by=Judge.AGREE, **EXPECT), outputs) == Verdict(Answer.UNKNOWN, {"b": "timeout"})
+    assert judge(probe("a", "b", by=Judge.AGREE, **EXPECT), outputs) == Verdict(
+        Answer.UNKNOWN, {"b": "timeout"}, slow=("b",)
+    )
 
 
 # --- A worker's Node ------------------------------------------------------------------------------------

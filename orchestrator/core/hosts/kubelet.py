@@ -1,0 +1,78 @@
+"""What a host reports about its kubelet: the container runtime, the Node's name, the client certificate."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass
+
+from orchestrator.core.hosts.trust import Certificate, parse_certificates
+
+FACTS = {
+    "lib/kubelet_facts.sh": "kubelet_certificate kubelet_endpoint kubelet_name kubelet_subject",
+    "lib/node_facts.sh": "pods_ran_on pods_run_on",
+}
+
+DOCKER = "docker"
+CRI_RUNTIMES = ("containerd", "crio", "cri-o")
+"""Units of the runtimes whose containers keep running when the unit stops."""
+
+_RUNTIMES = (DOCKER, "containerd", "crio")
+_NODE_NAME = re.compile(r"[a-z0-9][a-z0-9.-]{0,252}")
+
+
+@dataclass(frozen=True, slots=True)
+class Kubelet:
+    """The kubelet of a host. Each field is empty if the host does not show it.
+
+    Attributes:
+        running_on: The runtimes that have running containers of pods.
+        configured_for: The runtime that kubelet's endpoint names.
+        ran_on: The runtimes that have containers of pods on disk.
+        certified_name: The Node that its client certificate is for.
+        configured_name: The value of `--hostname-override`.
+        certificate: Its client certificate, under the path of its kubeconfig.
+    """
+
+    running_on: tuple[str, ...] = ()
+    configured_for: str = ""
+    ran_on: tuple[str, ...] = ()
+    certified_name: str = ""
+    configured_name: str = ""
+    certificate: Certificate | None = None
+
+    @property
+    def runtime(self) -> str:
+        """The runtime that runs the pods, by the strongest evidence that names exactly one; empty without any."""
+        if len(self.running_on) == 1:
+            return self.running_on[0]
+        if self.configured_for or self.running_on:
+            return self.configured_for
+        return self.ran_on[0] if len(self.ran_on) == 1 else ""
+
+
+def parse_kubelet(facts: Mapping[str, str]) -> Kubelet:
+    """Parse the kubelet's part of a host's facts."""
+    subject = re.search(r"system:node:([^\s,/]+)", facts.get("kubelet_subject", ""))
+    return Kubelet(
+        running_on=_runtimes_in(facts.get("pods_run_on", "")),
+        configured_for=next(iter(_runtimes_in(facts.get("kubelet_endpoint", ""))), ""),
+        ran_on=_runtimes_in(facts.get("pods_ran_on", "")),
+        certified_name=node_name(subject[1]) if subject else "",
+        configured_name=node_name(facts.get("kubelet_name", "")),
+        certificate=next(iter(parse_certificates(facts.get("kubelet_certificate", ""), 1)), None),
+    )
+
+
+def node_name(text: str) -> str:
+    """Normalize a name as kubelet does; return an empty string if no Node can have it.
+
+    Source: k8s.io/component-helpers, node/util/hostname.go.
+    """
+    name = text.strip().lower()
+    return name if _NODE_NAME.fullmatch(name) else ""
+
+
+def _runtimes_in(text: str) -> tuple[str, ...]:
+    """Return the runtimes that a text names. The sockets of dockershim and cri-dockerd count as Docker."""
+    return tuple(runtime for runtime in _RUNTIMES if runtime in text)

@@ -1,0 +1,123 @@
+"""The runtime, the Node and the API login of a host come from the host, not from defaults."""
+
+from dataclasses import replace
+
+import pytest
+
+from orchestrator.core.checks import check_all
+from orchestrator.core.hosts.completion import as_planned, complete
+from orchestrator.core.hosts.kubelet import Kubelet, parse_kubelet
+from orchestrator.core.hosts.static_pods import Part
+from orchestrator.core.hosts.trust import Certificate, StartNeeds
+from orchestrator.core.hosts.view import MasterView
+from orchestrator.core.model.finding import Severity
+from orchestrator.core.plans.services import units_of
+from orchestrator.distros import KUBLR
+from orchestrator.distros.control_kublr import unfit
+from tests.unit.builders import PODS, altered, inventory, masters, plan
+
+BOTH = {"docker.service": "active", "containerd.service": "active"}
+ADMIN, MANAGER = "/etc/kubernetes/admin.conf", "/etc/kubernetes/manager.conf"
+
+
+def master(**changes):
+    return altered(masters()["master-1"], **changes)
+
+
+def completed(view, nodes=None, cluster=None):
+    return complete(cluster or inventory(), {view.host: view}, nodes or {}).host(view.host)
+
+
+@pytest.mark.parametrize(
+    ("facts", "installed", "runtime"),
+    [
+        ({"pods_run_on": "containerd"}, BOTH, "containerd"),
+        ({"pods_run_on": "docker", "pods_ran_on": "containerd\ndocker"}, BOTH, "docker"),
+        ({"kubelet_endpoint": "unix:///run/containerd/containerd.sock", "pods_ran_on": "docker"}, BOTH, "containerd"),
+        ({"kubelet_endpoint": "unix:///var/run/cri-dockerd.sock"}, BOTH, "docker"),
+        ({"pods_run_on": "containerd\ndocker", "kubelet_endpoint": "unix:///run/crio/crio.sock"}, BOTH, "crio"),
+        ({"pods_ran_on": "containerd"}, BOTH, "containerd"),
+        ({}, {"docker.service": "not-found", "containerd.service": "inactive"}, "containerd"),
+        ({}, BOTH, "docker"),
+    ],
+)
+def test_runtime_is_the_one_that_runs_the_pods(facts, installed, runtime):
+    view = master(kubelet=parse_kubelet(facts), runtimes=installed)
+    host = completed(view)
+    assert host.units.runtime == runtime
+    assert ("docker.service" in units_of(KUBLR, host)) is (runtime == "docker")
+    assert list(unfit(inventory().host("master-1"), view)) == []
+    assert KUBLR.look_at_host(host) == KUBLR.look_at_host(inventory().host("master-1")), "or a saved plan is stale"
+
+
+def test_pods_on_two_runtimes_block():
+    (finding,) = unfit(inventory().host("master-1"), master(kubelet=Kubelet(running_on=("docker", "containerd"))))
+    assert (finding.name, finding.severity) == ("runtime", Severity.BLOCK)
+
+
+def test_docker_that_runs_no_pod_does_not_hide_a_containerd_that_is_down():
+    view = master(kubelet=Kubelet(configured_for="containerd"), runtimes=BOTH | {"containerd.service": "failed"})
+    cluster = complete(inventory(), {"master-1": view}, {})
+    assert "runtime-down" in {finding.name for finding in check_all(cluster, None, {"master-1": view}, frozenset())}
+
+
+def test_undo_uses_the_runtime_that_the_run_has_held():
+    held = master(kubelet=Kubelet(ran_on=("containerd",)), hold="some-run")
+    current = complete(inventory(), {"master-1": held}, {})
+    assert as_planned(current, plan().inventory, {"master-1": held}).host("master-1").units.runtime == "docker"
+
+
+@pytest.mark.parametrize(
+    ("facts", "hostname", "nodes", "node"),
+    [
+        (
+            {"kubelet_subject": "subject=O = system:nodes, CN = system:node:ip-1.ec2", "kubelet_name": "x"},
+            "h",
+            {},
+            "ip-1.ec2",
+        ),
+        ({"kubelet_subject": "subject= /O=system:nodes/CN=system:node:old-openssl"}, "h", {}, "old-openssl"),
+        ({"kubelet_name": "Overridden\n"}, "h", {"h": ""}, "overridden"),
+        ({}, "Host-7", {"host-7": "", "other": "10.20.0.21"}, "host-7"),
+        ({}, "h", {"by-address": "10.20.0.21", "worker-1": "10.9.9.9"}, "by-address"),
+        ({}, "h", {"worker-1": ""}, "worker-1"),
+        ({}, "new-machine", {"other": "10.9.9.9"}, "new-machine"),
+        ({"kubelet_name": "$(reboot)"}, "not a name", {}, "worker-1"),
+    ],
+)
+def test_node_comes_from_the_host(facts, hostname, nodes, node):
+    view = altered(MasterView("worker-1"), kubelet=parse_kubelet(facts), hostname=hostname)
+    assert completed(view, nodes).node == node
+
+
+def test_expired_kubelet_certificate_of_a_worker_is_a_finding():
+    expired = Certificate("/var/lib/kubelet/kubeconfig", "expired", "Jan  1 00:00:00 2026 GMT", frozenset())
+    view = altered(
+        MasterView("worker-1"), kubelet=Kubelet(certificate=expired), units={"kublr-kubelet.service": "active"}
+    )
+    (finding,) = (
+        found for found in check_all(inventory(), None, {"worker-1": view}, frozenset()) if found.host == "worker-1"
+    )
+    assert (finding.name, finding.severity) == ("certificate-expiry", Severity.WARN)
+    assert "--without worker-1" in finding.remedy
+
+
+@pytest.mark.parametrize(
+    ("logins", "kubeconfig", "severity", "words"),
+    [
+        (((ADMIN, "missing"), (MANAGER, "")), MANAGER, Severity.INFO, MANAGER),
+        (((ADMIN, "missing"), (MANAGER, "no key")), ADMIN, Severity.WARN, "will not be verified"),
+        (((ADMIN, "missing"), ("/tmp/made-up", "")), ADMIN, Severity.WARN, "will not be verified"),
+    ],
+)
+def test_login_is_found_or_its_lack_is_reported(logins, kubeconfig, severity, words):
+    pods = tuple(
+        replace(pod, flags=(("kubeconfig", MANAGER),)) if pod.part is Part.CONTROLLER_MANAGER else pod for pod in PODS
+    )
+    view = master(pods=pods, needs=StartNeeds(logins=logins))
+    cluster = complete(inventory(), {"master-1": view}, {})
+    (finding,) = (
+        found for found in check_all(cluster, None, {"master-1": view}, frozenset()) if found.name == "api-login"
+    )
+    assert (cluster.host("master-1").paths.kubeconfig, finding.severity) == (kubeconfig, severity)
+    assert words in finding.what
