@@ -8,7 +8,7 @@ distribution: kubeadm      # finds etcd's manifest or etcd's unit on each host
 policies:
   volumes: none
   workers:
-    restart: services      # restarts kubelet; `reboot` restarts the machine
+    restart: services      # restarts kubelet; `reboot` reboots each machine, without a drain
 
 defaults:
   user: ops

@@ -5,6 +5,8 @@ distribution: kublr
 
 policies:
   volumes: pause
+  workers:
+    restart: reboot   # each machine, without a drain
 
 masters:
   hosts:

@@ -30,7 +30,7 @@ policies:
   # The run restarts the workers after the restore, because they remember the old etcd's state.
   workers:
     batch: 1               # how many at the same time, or a percentage such as 25%
-    restart: reboot        # or services (runtime and kubelet), or none (do not restart)
+    restart: reboot        # each machine, without a drain; or pods, services (kubelet), none
     max_failures: 0        # after more failures than this, no new batch begins
     ready_timeout_s: 600   # how long a worker may take until its Node is Ready
   # A manual restore raises the revision, so that every client that watches lists again: by 1000000000 if the etcd
@@ -52,8 +52,8 @@ masters:
     units:
       kublr: kublr
       kubelet: kublr-kubelet
-      runtime: docker
       runtime_socket: docker.socket
+      # runtime: docker                        # found on the host; set it if Docker's unit has another name
     paths:
       state: /var/lib/orchestrator             # the orchestrator's own files; needs room for the snapshot
       kublr: /opt/kublr/bin/kublr

@@ -8,7 +8,7 @@ distribution: systemd
 policies:
   volumes: none
   workers:
-    restart: services      # restarts kubelet; `reboot` restarts the machine
+    restart: services      # restarts kubelet; `reboot` reboots each machine, without a drain
 
 defaults:
   user: ops

@@ -9,9 +9,11 @@ policies:
   # A restore of etcd does not change persistent volumes. `none` leaves them as they are. `pause` waits for you while
   # all masters are down, so that you can put them back.
   volumes: none
-{% if it.distribution != "kublr" %}
   workers:
-    restart: services   # restarts kubelet; `reboot` restarts the machine
+{% if it.distribution == "kublr" %}
+    restart: reboot   # each machine, without a drain; `pods` restarts kubelet and every container instead
+{% else %}
+    restart: services   # restarts kubelet; `reboot` reboots each machine, without a drain
 {% endif %}
 {% if it.login.user or it.login.port or it.key %}
 

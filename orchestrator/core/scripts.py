@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 import re
 from collections.abc import Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING
@@ -14,6 +15,8 @@ if TYPE_CHECKING:
 FOLDER = "host/"
 INCLUDED = "lib/"
 """The folder of texts that scripts include: they do not run alone."""
+RELEASED = "released/"
+"""The folder with one list per release: the sha256 of each of its rendered scripts, as sha256sum prints them."""
 FUNCTIONS = ("host/lib/forget.sh", "host/lib/is_trusted.sh", "host.sh")
 """The templates with the shell functions that settle a host and start its acts, in their order."""
 _INCLUDE = re.compile(r'{% include "([^"]+)" %}')
@@ -36,6 +39,13 @@ class Scripts(Mapping[str, str]):
                 raise KeyError(name)
             self._texts[name] = self._render(FOLDER + name)
         return self._texts[name]
+
+    def is_ours(self, name: str, text: str) -> bool:
+        """Return whether this release, or an earlier one, has that script under that name."""
+        if self.get(name) == text:
+            return True
+        line = f"{hashlib.sha256(text.encode(errors='replace')).hexdigest()}  {name}"
+        return any(line in sums.splitlines() for path, sums in self._templates.items() if path.startswith(RELEASED))
 
     def _render(self, name: str) -> str:
         return _INCLUDE.sub(lambda found: self._render(found[1]), self._templates[name])

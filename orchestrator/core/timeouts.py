@@ -1,7 +1,15 @@
 """The longest time that anything may take, in seconds, with the reason. Every timeout is defined here."""
 
+from orchestrator.errors import UsageError
+
 LOOK_S = 60.0
-"""A look reads small files and queries local ports; the slowest part is curl with 8 s, up to four times in sequence."""
+"""A look reads small files and queries local ports; the slowest part is curl with 8 s, up to four times in sequence.
+`--host-timeout` raises this limit, and every other limit for one host by the same factor."""
+
+HOST_TIMEOUT = "ORCHESTRATOR_HOST_TIMEOUT"
+"""The environment variable for `--host-timeout`."""
+
+SLOW_REMEDY = "the host is overloaded, or a program hangs there; to wait longer, add --host-timeout SECONDS"
 
 KEYS_S = 90.0
 """A page of live keys from a member under load, over a slow line: asked with each of two certificates, 30 s each."""
@@ -33,6 +41,9 @@ SETTLE_WAIT_S = 600.0
 FENCE_LOOK_S = 10.0
 """After a failure: asking each master whether a later attempt has taken over. Silent masters are not waited for."""
 
+DOWN_LOOK_S = 10.0
+"""After a failure: asking the hosts what runs have left down. The error is printed without that if it takes longer."""
+
 NOTIFY_S = 30.0
 """The operator's own program that tells others of the end: whoever types the next command waits for it."""
 
@@ -44,6 +55,9 @@ STOPPED_WAIT_S = 180.0
 
 MEMBER_GRACE_S = 30
 """How long etcd has to end: kubelet's own grace period (Kubernetes, `terminationGracePeriodSeconds`)."""
+
+IDLE_MEMBER_GRACE_S = 2
+"""The same without a quorum: the member has no request to finish and no leadership to hand over."""
 
 LAST_S = 13
 """How long a leader lets the others stop first, besides two election timeouts. A member that stops may itself wait for
@@ -85,6 +99,9 @@ WORKER_POLL_EACH_S = 0.1
 
 READY_WAIT_S = 600.0
 """An API server waits for etcd, with kubelet's back-off of up to 300 s if it crashed meanwhile."""
+
+CONTROLLERS_AFTER_S = 60
+"""How long the controllers wait for their host's API server before they start anyway. It is ready within seconds."""
 
 ANSWER_S = 35.0
 """One request to an API server. It may ask a webhook first, for 30 s at most (Kubernetes, `timeoutSeconds`)."""
@@ -153,3 +170,12 @@ WORKER_S = 60.0
 
 AHEAD_S = 15 * 60
 """A backup may be dated this far in the future: clocks differ. More means that one of them is or was wrong."""
+
+
+def parse_host_timeout(text: str) -> float:
+    """Parse the value of `--host-timeout`; return LOOK_S if it is empty. Raises UsageError."""
+    if not text:
+        return LOOK_S
+    if not (text.isascii() and text.isdecimal() and len(text) <= 6 and int(text) >= LOOK_S):
+        raise UsageError(f"the host timeout must be a whole number of seconds, at least {LOOK_S:g}, not {text!r}")
+    return float(text)

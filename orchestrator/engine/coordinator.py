@@ -14,16 +14,19 @@ from orchestrator.core.model.outcome import Answer, Ended, Verdict
 from orchestrator.core.model.plan import Order, Pause, Phase, Plan, Probe, Push, Step
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.runs.late import ask_others, can_wait, missed_phases, next_phase, with_late_advice, without_late
+from orchestrator.core.runs.markers import Records
 from orchestrator.core.runs.progress import (
     batches,
     by_host,
     failure_of,
+    failure_of_workers,
     resume,
     rounds,
     shut,
 )
 from orchestrator.core.runs.result import Result, StepEnd
 from orchestrator.core.runs.status import forgotten
+from orchestrator.core.runs.way_out import barrier_is_stuck, steps_are_stuck, with_way_out
 from orchestrator.core.text import one_per_line
 from orchestrator.engine.acting import Acting
 from orchestrator.engine.fence import Fence
@@ -42,10 +45,10 @@ GIVE_BACK: str = StepName.CLAIM_GIVE_BACK
 
 @dataclass(slots=True)
 class Coordinator:
-    """One attempt at a plan. ``plan_source`` is its canonical JSON, ``open_source`` opens the source of a push,
-    ``ask`` asks the operator, if one is present, and ``hooks`` runs the operator's own programs. ``transfers`` copies
-    one file to several hosts; without it the laptop pushes to each host separately. ``late`` are masters that the
-    operator goes on without for now."""
+    """One attempt at a plan. ``plan_source`` is its JSON as the hosts store it, ``open_source`` opens the source of a
+    push, ``ask`` asks the operator, if one is present, and ``hooks`` runs the operator's own programs. ``transfers``
+    copies one file to several hosts; without it the laptop pushes to each host separately. ``late`` are masters that
+    the operator goes on without for now."""
 
     plan: Plan
     attempt: str
@@ -95,6 +98,11 @@ class Coordinator:
             await self._fence.refuse_fenced()
             raise
 
+    @property
+    def records(self) -> Records:
+        """The markers of every host that this attempt has settled, with the steps that it has begun since."""
+        return {host: [*found, *self._runner.progress.get(host, ())] for host, found in self._fence.records.items()}
+
     async def _run(self) -> Result:
         self.stop.gracefully, self._was_up = True, self.result.up_at_s is not None
         self.reporter.begin(tuple(phase.name for phase in self.plan.phases))
@@ -121,7 +129,7 @@ class Coordinator:
     async def _bring_plan(self) -> None:
         """Push the plan to the hosts before the first claim, because another laptop must find it there."""
         masters = [host for host in self.plan.inventory.masters if host.name not in self.late]
-        sha256 = self.plan.sha256
+        sha256 = await self.plan_source.sha256(self.plan_source.size_bytes)
         paths = [f"{host.paths.state}/{self.plan.run}/plan.json" for host in masters]
         pushes = [
             self.remotes[host.name].push(self.plan_source, path, sha256, self.attempt)
@@ -152,7 +160,8 @@ class Coordinator:
             if verdict.answer is not Answer.YES:
                 reasons = [f"{host}: {reason}" for host, reason in verdict.reasons.items()]
                 text = one_per_line(f"{phase.name}: the result of earlier phases has changed", reasons)
-                raise HaltedError(text, resume(self.plan.run))
+                error = HaltedError(text, resume(self.plan.run))
+                raise error if verdict.silent else with_way_out(error, self.plan, phase.name)
         began_s = self.clock.monotonic()
         if phase.order is Order.ROLLING:
             await self._roll(phase)
@@ -181,8 +190,9 @@ class Coordinator:
             await self._give_back([end.step.host for end in ends if end.ok])
         if failed:
             has_begun = any(end.ok for end in ends)
-            hosts = [end.step.host for end in failed if has_begun and end.outcome and can_wait(end.step)]
-            raise self._with_late_advice(failure_of(phase.name, failed, self.plan.run), phase, hosts)
+            late = [end.step.host for end in failed if has_begun and end.outcome and can_wait(end.step)]
+            error = self._with_late_advice(failure_of(phase.name, failed, self.plan.run), phase, late)
+            raise with_way_out(error, self.plan, phase.name) if steps_are_stuck(self.plan, phase, failed) else error
 
     async def _chain(self, steps: Sequence[Step], phase: Phase) -> Sequence[StepEnd]:
         return await self._late.chain(phase, steps, lambda: self._runner.chain(steps, phase))
@@ -190,7 +200,11 @@ class Coordinator:
     def _with_late_advice(self, error: OrchestratorError, phase: Phase, hosts: Sequence[str]) -> OrchestratorError:
         if not hosts or not phase.by_quorum:
             return error
-        return with_late_advice(error, self.plan, {*hosts, *self._late.hosts})
+        return with_late_advice(error, self.plan, {*hosts, *self._late.hosts}, is_resumed=self._is_resumed)
+
+    @property
+    def _is_resumed(self) -> bool:
+        return any(self._fence.records.get(host) for host in self.plan.masters)
 
     async def _roll(self, phase: Phase) -> None:
         """Run batch after batch, until more hosts have failed than the plan allows. Failures keep the run open."""
@@ -198,9 +212,9 @@ class Coordinator:
             return
         silent = {step.host: "not reachable" for step in phase.steps if step.host not in self.remotes}
         errors = await self._fence.settle(step.host for step in phase.steps if step.host not in silent)
-        for error in errors.values():
-            if isinstance(error, LockedError):  # not a worker's failure: another attempt has the run
-                raise error
+        for refusal in errors.values():
+            if isinstance(refusal, LockedError):  # not a worker's failure: another attempt has the run
+                raise refusal
         silent |= {name: error.message for name, error in errors.items()}
         failed: list[StepEnd] = []
         for batch in batches(phase.steps, phase.batch):
@@ -218,7 +232,9 @@ class Coordinator:
                 break
         self.result.failed_workers = tuple(end.step.host for end in failed)
         if failed:
-            raise failure_of(phase.name, failed, self.plan.run)
+            error = failure_of_workers(failed, self.plan, is_resumed=self._is_resumed)
+            self.result.next_step = error.next_step
+            raise error
 
     async def _give_back(self, hosts: Sequence[str]) -> None:
         """Release the hosts that this attempt has claimed, because another run was first and this one has not begun.
@@ -249,7 +265,9 @@ class Coordinator:
         self.result.dwell_s += now - min(dwells_from, default=now)
         self._check_stop()
         if verdict.answer is not Answer.YES:
-            raise self._with_late_advice(shut(phase.name, verdict, self.plan.run), phase, verdict.silent)
+            error = self._with_late_advice(shut(phase.name, verdict, self.plan.run), phase, verdict.silent)
+            is_stuck = barrier_is_stuck(self.plan, phase, verdict, self._fence.records)
+            raise with_way_out(error, self.plan, phase.name) if is_stuck else error
         if phase.name is PhaseName.STOP:
             self.result.etcd_down_at_s = now
         if phase.name is PhaseName.START:
@@ -264,9 +282,6 @@ class Coordinator:
 
     def _check_stop(self) -> None:
         if self.stop.signal_number:
-            text = "interrupted"
-            if self.result.stopped_at_s is not None and self.result.up_at_s is None:
-                text += ": what it has stopped stays down until it continues or is undone; `status` shows each way"
-            raise InterruptedRunError(text, resume(self.plan.run), signal_number=self.stop.signal_number)
+            raise InterruptedRunError("interrupted", resume(self.plan.run), signal_number=self.stop.signal_number)
         if self.stop.disk:
             raise HaltedError(f"{self.stop.disk}: free some space", resume(self.plan.run))

@@ -14,13 +14,16 @@ from orchestrator.core.hosts.view import MasterView
 from orchestrator.core.inventory.inventory import Host, Inventory, Role
 from orchestrator.core.model.outcome import Failure, Output
 from orchestrator.core.text import one_per_line, with_advice
-from orchestrator.errors import LoginError, NextStep, OrchestratorError, UnreachableError, ours
+from orchestrator.core.timeouts import LOOK_S, SLOW_REMEDY
+from orchestrator.errors import LoginError, NextStep, OrchestratorError, UnreachableError, again, ours
 from orchestrator.ports import Remote, WallClock
 
 STOPPED = (Role.MASTER, Role.API)
 """The roles of hosts that a restore stops. All of these hosts must answer."""
 
 
+_LONGER = 5
+"""By which factor the suggested time limit exceeds the one that a slow host has missed."""
 _REFUSED = (Failure.LOGIN, Failure.SUDO)
 
 
@@ -36,6 +39,11 @@ class Seen:
         """Why each of the silent hosts did not answer."""
         return {name: why_silent(output) for name, output in self.silent.items()}
 
+    @property
+    def slow(self) -> tuple[str, ...]:
+        """The silent hosts that are reachable, and took too long."""
+        return tuple(name for name, output in self.silent.items() if output.failure is Failure.TIMEOUT)
+
     def refuse_silent(self, inventory: Inventory) -> None:
         """Raises UnreachableError or LoginError if a host that a restore stops did not answer."""
         refuse_silent({name: output for name, output in self.silent.items() if inventory.host(name).role in STOPPED})
@@ -49,7 +57,7 @@ async def observe(
     clock: WallClock,
 ) -> Seen:
     """Look at every host at once."""
-    hosts = [host for host in inventory.hosts if host.name in opened]
+    hosts = [host for host in inventory.hosts if host.name in opened and host.role is not Role.SKIPPED]
     answers = await asyncio.gather(*(_look_at(host, opened[host.name], distro, scripts, clock) for host in hosts))
     views: dict[str, MasterView] = {}
     silent: dict[str, Output] = {}
@@ -82,6 +90,9 @@ def refuse_silent(failures: Mapping[str, Output], remedy: str | None = None, fol
     text = texts[0] if len(texts) == 1 else one_per_line(f"cannot examine {len(texts)} hosts", texts)
     refused = [output for output in failures.values() if output.failure in _REFUSED]
     error: type[OrchestratorError] = LoginError if len(refused) == len(failures) else UnreachableError
+    if all(output.failure is Failure.TIMEOUT for output in failures.values()):
+        limit_s = max(LOOK_S, *(output.limit_s for output in failures.values()))
+        raise error(with_advice(text, SLOW_REMEDY), again("--host-timeout", f"{_LONGER * limit_s:.0f}"))
     if remedy is None:
         silent = any(output.failure not in (*_REFUSED, Failure.HOST_KEY) for output in failures.values())
         remedy = SILENT_REMEDY if silent else REFUSED_REMEDY if refused else ""

@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
 
 from orchestrator.core.model.hooks import Hook, LocalHook
-from orchestrator.core.model.outcome import Answer, Ended, Outcome, Verdict
+from orchestrator.core.model.outcome import ActRecord, ActState, Answer, Ended, Outcome, Verdict
 from orchestrator.core.model.plan import Phase, Reboot, Step
+from orchestrator.core.runs.markers import number
 from orchestrator.core.runs.progress import (
     Before,
     is_confirmed,
+    is_optional,
     judge_past,
     look_after,
     records_of,
@@ -31,7 +33,8 @@ HOOK_LINES = 20
 @dataclass(slots=True)
 class StepRunner:
     """Runs the steps of one attempt. ``log`` writes to the journal. ``time_has_passed``: since the barrier that showed
-    what a step requires, so that it must be looked at again."""
+    what a step requires, so that it must be looked at again. ``progress`` has this attempt's steps as
+    markers, so that the end of the run is known without asking the hosts."""
 
     acting: Acting
     looks: Looks
@@ -40,15 +43,16 @@ class StepRunner:
     result: Result
     log: Callable[..., None]
     time_has_passed: bool = False
+    progress: dict[str, list[ActRecord]] = field(default_factory=dict)
 
     async def chain(self, steps: Sequence[Step], phase: Phase) -> list[StepEnd]:
-        """Run steps of a phase one after another, up to the first that fails."""
+        """Run steps of a phase one after another, up to the first that fails and is not optional."""
         ends: list[StepEnd] = []
         while len(ends) < len(steps) and not self.looks.stop.requested:
             left = steps[len(ends) :]
             together = travel_together(left, self.fence.records, time_has_passed=self.time_has_passed)
             ends += await self.run(*left[:together], phase=phase)
-            if not ends[-1].ok:
+            if not ends[-1].ok and not is_optional(ends[-1].step):
                 break
         return ends
 
@@ -74,6 +78,7 @@ class StepRunner:
         return [await self._after(step, outcome) for step, outcome in zip(steps, outcomes, strict=False)]
 
     def _begins(self, step: Step) -> None:
+        self._record(step, ActState.RUNNING)
         self.log("step-started", step=step.id, attempt=self.acting.attempt)
         self.acting.reporter.step(step.host, step.id, "acting", step.title)
         if self.result.stopped_at_s is None and starts_outage(step):
@@ -88,6 +93,7 @@ class StepRunner:
             pass  # the connection and the marker are lost with the reboot: a look decides
         elif outcome.ended is not Ended.DONE:
             return self._ended(StepEnd.failed(step, outcome), "failed")
+        self._record(step, ActState.ENDED, 0)
         if step.done_if and step.done_if.wait_s:
             verdict = await self.looks.poll(step.done_if, lambda seen: self._waiting(step, seen))
             if verdict.answer is not Answer.YES:
@@ -121,10 +127,18 @@ class StepRunner:
             for line in outcome.log.splitlines()[-HOOK_LINES:] if outcome.ended is not Ended.DONE else ():
                 self.acting.reporter.note(f"{step.name} {step.host}: {line}")
 
+    def _record(self, step: Step, state: ActState, exit_code: int | None = None) -> None:
+        record = ActRecord(step.name, number(self.acting.attempt), state, exit_code)
+        self.progress.setdefault(step.host, []).append(record)
+
     def _ended(self, end: StepEnd, state: str) -> StepEnd:
+        if state == "already":
+            self._record(end.step, ActState.ENDED, 0)
         self.log("step-ended", step=end.step.id, attempt=self.acting.attempt, ok=end.ok, state=state, reason=end.reason)
         self.acting.reporter.step(end.step.host, end.step.id, state, end.reason)
-        return end
+        past = judge_past(end.step, records_of(end.step, self.fence.records))
+        was_refused = end.outcome is None and end.answer is Answer.NO  # by a state that an earlier attempt has left
+        return replace(end, is_repeat=was_refused or past in (Before.DONE, Before.FAILED))
 
     def _waiting(self, step: Step, verdict: Verdict) -> None:
         self.acting.reporter.step(step.host, step.id, "waiting", "; ".join(dict.fromkeys(verdict.reasons.values())))

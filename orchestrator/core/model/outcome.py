@@ -49,13 +49,15 @@ class Failure(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Output:
-    """The answer to a look. ``exit_code`` is None exactly when ``failure`` says why there is none."""
+    """The answer to a look. ``exit_code`` is None exactly when ``failure`` says why there is none. After a
+    timeout, ``limit_s`` is the limit that was missed."""
 
     exit_code: int | None
     stdout: bytes = b""
     stderr: bytes = b""
     failure: Failure | None = None
     detail: str = ""
+    limit_s: float = 0.0
 
     @property
     def text(self) -> str:
@@ -136,11 +138,13 @@ class Answer(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Verdict:
-    """A judge's verdict on the answers. ``reasons`` is per host; ``details`` is for report and proof."""
+    """A judge's verdict on the answers. ``reasons`` is per host; ``details`` is for report and proof. ``slow`` are
+    the hosts that are reachable, but did not answer within the time limit."""
 
     answer: Answer
     reasons: dict[str, str] = field(default_factory=dict)
     details: dict[str, str] = field(default_factory=dict)
+    slow: tuple[str, ...] = ()
 
     @property
     def silent(self) -> tuple[str, ...]:

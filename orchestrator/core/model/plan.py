@@ -179,10 +179,10 @@ class Estimate(Frozen):
 class Plan(Frozen):
     """All that a run will do, as data. A run carries out this and nothing else.
 
-    ``undoes`` is the run that this plan undoes or finishes. ``volumes`` are in the snapshot. ``token`` is the cluster
-    token of the manual strategy, ``bump`` its revision bump, if there is one. ``members`` are the peer URLs of the
-    members that the restored cluster lists, by name. ``relay`` says how masters can send files to each other, if that
-    was examined."""
+    ``undoes`` is the run that this plan undoes, finishes or takes over. ``volumes`` are in the snapshot. ``token`` is
+    the cluster token of the manual strategy, ``bump`` its revision bump, if there is one. ``members`` are the peer URLs
+    of the members that the restored cluster lists, by name. ``relay`` says how masters can send files to each other, if
+    that was examined."""
 
     format: int = PLAN_FORMAT
     kind: PlanKind
@@ -219,6 +219,18 @@ class Plan(Frozen):
     @property
     def masters(self) -> tuple[str, ...]:
         return tuple(host.name for host in self.inventory.masters)
+
+    @property
+    def is_undo(self) -> bool:
+        """Whether it undoes or finishes another run. A restore that takes over from one does neither."""
+        return bool(self.undoes) and self.kind != "restore"
+
+    @property
+    def had_quorum(self) -> bool:
+        """Whether a quorum answered when the plan was made."""
+        safeguard = self.phase(PhaseName.SAFEGUARD)
+        takes_snapshot = safeguard is not None and bool(safeguard.steps)
+        return takes_snapshot or any(finding.name == "quorum-healthy" for finding in self.findings)
 
     @property
     def predicted_ids(self) -> ClusterIds:

@@ -49,6 +49,7 @@ class StepName(StrEnum):
     DOWN_UNIT = "down.unit"  # the part is the unit
     KEEP_COPY = "keep.copy"
     KEEP_ASIDE = "keep.aside"
+    COMMIT_DISARM = "commit.disarm"
     COMMIT_MEND = "commit.mend"
     COMMIT_SCHEDULE = "commit.schedule"
     COMMIT_PLACE = "commit.place"
@@ -78,9 +79,11 @@ class StepName(StrEnum):
     API_PROVEN = "api.proven"
     API_CLEAR_ALARMS = "api.clear-alarms"
     API_START = "api.start"
+    API_WAIT = "api.wait"
+    API_CONTROLLERS = "api.controllers"
     WORKERS_PODS = "workers.pods"  # on a master
     WORKERS_RESTART = "workers.restart"
-    RELEASE_START = "release.start"
+    RELEASE_START = "release.start"  # only in plans of earlier releases, instead of api.controllers
     RELEASE_HOLD = "release.hold"
     RELEASE_HOSTS = "release.hosts"
     RELEASE_UNSTAGE = "release.unstage"
@@ -95,6 +98,11 @@ class StepName(StrEnum):
     def starts_outage(self) -> bool:
         """Whether the step stops services. A hold alone stops nothing."""
         return phase_of(self) in (PhaseName.STOP, PhaseName.DOWN) and self is not StepName.STOP_HOLD
+
+    @property
+    def is_optional(self) -> bool:
+        """Whether the host's next steps must run even if this one fails: they start services."""
+        return self in (StepName.API_CLEAR_ALARMS, StepName.API_WAIT)
 
 
 def part_of(name: StepName, part: str) -> str:

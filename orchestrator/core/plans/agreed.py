@@ -23,7 +23,7 @@ from orchestrator.core.model.outcome import ActRecord
 from orchestrator.core.model.plan import Plan, Reboot
 from orchestrator.core.model.step_name import PhaseName, phase_of
 from orchestrator.core.plans.leave_out import leave_out
-from orchestrator.core.scripts import calls_of
+from orchestrator.core.scripts import Scripts, calls_of
 from orchestrator.core.text import listed, quoted
 from orchestrator.errors import HaltedError, ours
 
@@ -93,11 +93,11 @@ def _variants(told: Mapping[str, Plan | None]) -> list[str]:
     return [f"{listed(names)} {'has' if len(names) == 1 else 'have'} {what}" for what, names in hosts.items()]
 
 
-def foreign_parts(plan: Plan, inventory: Inventory, scripts: Mapping[str, str]) -> tuple[str, ...]:
+def foreign_parts(plan: Plan, inventory: Inventory, scripts: Scripts) -> tuple[str, ...]:
     """What a plan would run that is neither a script of this program nor a hook of the operator's inventory."""
     policy = inventory.policies.volumes
     hooks = (policy.hook, policy.undo) if isinstance(policy, VolumesHook) else ()
-    found = [f"the script {name}" for name, text in plan.files.items() if scripts.get(name) != text]
+    found = [f"the script {name}" for name, text in plan.files.items() if not scripts.is_ours(name, text)]
     if isinstance(plan.inventory.policies.volumes, VolumesHook) and plan.inventory.policies.volumes != policy:
         found.append("the inventory's volumes policy")
     acts = [step.act for phase in plan.phases for step in phase.steps]

@@ -16,7 +16,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from orchestrator.core.hosts.network import is_loopback, name_of, port_of
-from orchestrator.core.hosts.static_pods import Part
+from orchestrator.core.hosts.static_pods import CONTROLLERS, Part
 from orchestrator.core.hosts.view import MasterView
 from orchestrator.core.inventory.declared import LateMaster
 from orchestrator.core.inventory.inventory import Inventory
@@ -27,7 +27,6 @@ from orchestrator.core.runs.late import balancer_advice
 
 _STARTING = (PhaseName.START, PhaseName.API)
 _STOPPING = (PhaseName.STOP, PhaseName.DOWN, PhaseName.KEEP, PhaseName.COMMIT)
-_CONTROLLERS = (Part.CONTROLLER_MANAGER, Part.SCHEDULER)
 
 
 def mark_by_quorum(
@@ -65,7 +64,7 @@ def _is_self_contained(master: Master) -> bool:
     view, etcd = master.view, master.etcd
     member_address = "" if is_loopback(etcd.client_address) else etcd.client_address
     return _are_here(view.api.etcd_servers, member_address, port_of(etcd.client_url), view) and all(
-        _are_here(_api_servers_of(part, view), view.api.address, view.api.port, view) for part in _CONTROLLERS
+        _are_here(_api_servers_of(part, view), view.api.address, view.api.port, view) for part in CONTROLLERS
     )
 
 

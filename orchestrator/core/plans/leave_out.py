@@ -14,11 +14,11 @@ from collections.abc import Collection, Sequence
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.hooks import LocalHook
 from orchestrator.core.model.plan import Judge, Pause, Phase, Plan, PlanKind, Probe, Push, Step
-from orchestrator.core.model.step_name import PhaseName
+from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.plans.summary import never_start
 from orchestrator.core.plans.volumes import with_masters
-from orchestrator.core.runs.late import ask_others, without_options
-from orchestrator.errors import RefusedError, ours
+from orchestrator.core.runs.late import ask_others
+from orchestrator.errors import NextStep, RefusedError
 
 
 def leave_out(plan: Plan, names: Collection[str]) -> Plan:
@@ -38,15 +38,15 @@ def leave_out(plan: Plan, names: Collection[str]) -> Plan:
     return plan.model_copy(update={"inventory": inventory, "phases": phases, "facts": facts, "lost": lost})
 
 
-def refuse_minority(plan: Plan, way_back: str) -> None:
+def refuse_minority(plan: Plan, way_out: NextStep) -> None:
     """Raises RefusedError if the remaining masters cannot be a quorum of the cluster that this run restores. Its list
-    of members is made: it is staged, or in the manifests. ``way_back`` is the command that undoes the run."""
+    of members is made: it is staged, or in the manifests. ``way_out`` is the command that ends the run."""
     left, members = len(plan.masters), len(plan.members)
     if 2 * left <= members:
         raise RefusedError(
-            f"{left} of {members} members would remain, which is not a quorum; undo the run, and restore without "
+            f"{left} of {members} members would remain, which is not a quorum; give the run up, and restore without "
             "the lost masters: the manual strategy needs only one master",
-            ours(way_back, plan.run, *without_options(plan)),
+            way_out,
         )
 
 
@@ -63,7 +63,10 @@ def _unwaiting(phase: Phase) -> Phase:
     if phase.name is PhaseName.WORKERS:
         return phase.model_copy(update={"steps": (), "barrier": None, "note": f"{note}no worker is restarted"})
     waits = phase.barrier and (phase.name is PhaseName.API or phase.barrier.judge is Judge.EQUAL)
-    return phase.model_copy(update={"barrier": None, "note": f"{note}nothing waits for it"}) if waits else phase
+    if not waits:
+        return phase
+    steps = tuple(step for step in phase.steps if step.name != StepName.API_WAIT)
+    return phase.model_copy(update={"steps": steps, "barrier": None, "note": f"{note}nothing waits for it"})
 
 
 def _phase(phase: Phase, gone: Collection[str], masters: Sequence[str]) -> Phase:

@@ -19,6 +19,7 @@ from orchestrator.core.hosts.view import owner_of
 from orchestrator.core.model.call import Exec
 from orchestrator.core.model.plan import Order, Phase, Probe, Step
 from orchestrator.core.model.step_name import PhaseName, StepName
+from orchestrator.core.plans.api import ApiStart
 from orchestrator.core.plans.master import Master
 from orchestrator.core.plans.services import Services
 from orchestrator.core.plans.steps import all_of, call_step, is_set_aside, look, make_phase, one, script_step
@@ -82,17 +83,10 @@ class Rejoin:
         )
 
     def api(self) -> tuple[Phase, ...]:
-        """The phase of its API server, if it has one."""
-        failed = self.failed
-        if not failed.view.api.is_there:
-            return ()
-        api = self.distro.start_api(failed.host, failed.view, failed.run)
-        steps = (call_step(StepName.API_START, failed, "start the API server", api),) if api else ()
-        return (
-            make_phase(
-                PhaseName.API, steps, barrier=one(failed, self.services.ready(failed), wait_s=timeouts.READY_WAIT_S)
-            ),
-        )
+        """The phase of its API server and controllers, if it has any."""
+        api = ApiStart(self.distro, self.failed.run)
+        steps, barrier = tuple(api.steps(self.failed)), api.barrier((self.failed,))
+        return (make_phase(PhaseName.API, steps, barrier=barrier),) if steps or barrier else ()
 
     def let_go(self) -> Iterable[Step]:
         yield from self.services.let_go(self.failed)

@@ -15,12 +15,13 @@ from orchestrator.core.model.call import Exec, Script
 from orchestrator.core.model.plan import Judge, Look, Phase, Probe, Step, StrategyName, ToolFile
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.plans.aided import Aided
+from orchestrator.core.plans.api import ApiStart
 from orchestrator.core.plans.late import mark_by_quorum
 from orchestrator.core.plans.manual import Manual
 from orchestrator.core.plans.master import ApiHost, Master, api_hosts_of, masters_of
 from orchestrator.core.plans.resolve import resolve_phase
 from orchestrator.core.plans.safeguard import safeguard_phase
-from orchestrator.core.plans.services import Services, api_host_steps, release_order, start_member, start_order
+from orchestrator.core.plans.services import Services, quorum_is_lost, release_order, start_member, start_order
 from orchestrator.core.plans.steps import (
     all_of,
     call_step,
@@ -122,7 +123,8 @@ class Restore:
 
     @property
     def services(self) -> Services:
-        return Services(self.distro, self.run, self.inventory.policies.stop_timeout)
+        is_lost = quorum_is_lost(self.inventory, self.views)
+        return Services(self.distro, self.run, self.inventory.policies.stop_timeout, is_lost)
 
     def _stage(self) -> Phase:
         steps = tuple(step for master in self.masters for step in self.strategy.stage(master))
@@ -215,7 +217,7 @@ class Restore:
 
     def _still_quiet(self, machine: Master | ApiHost) -> Script:
         """Whether nothing old is alive on it: an old API server would connect to the restored etcd."""
-        return self.services.quiet(machine, lifts=self.services.lifts(machine))
+        return self.services.quiet(machine, lifts=ApiStart(self.distro, self.run).lifts(machine))
 
     def _start_act(self, master: Master) -> Script:
         etcd, start = master.etcd, self.distro.start(master.host, master.view)
@@ -242,17 +244,16 @@ class Restore:
         return look("start/is_restored.sh", values | where | ({"wal": etcd.wal_dir} if etcd.wal_dir else {}))
 
     def _api(self) -> Phase:
-        steps = [step for master in self.masters for step in self._api_steps(master)]
-        steps += [step for host in self.api_hosts for step in api_host_steps(host, self.distro, self.run)]
-        serving = [machine for machine in self.machines if machine.view.api.is_there]
-        barrier = all_of(serving, self.services.ready, wait_s=timeouts.READY_WAIT_S) if serving else None
+        api = ApiStart(self.distro, self.run)
+        steps = [step for master in self.masters for step in (*self._before_api(master), *api.steps(master))]
+        steps += [step for host in self.api_hosts for step in api.steps(host)]
         started = any(step.name == StepName.API_START for step in steps)
         note = "" if started else "the agent starts them with etcd; this phase only waits"
-        if not serving:
+        if not any(machine.view.api.is_there for machine in self.machines):
             note = "no API server found: start the API servers yourself, now that etcd is restored"
-        return make_phase(PhaseName.API, tuple(steps), barrier=barrier, note=note)
+        return make_phase(PhaseName.API, tuple(steps), barrier=api.barrier(self.machines), note=note)
 
-    def _api_steps(self, master: Master) -> Iterable[Step]:
+    def _before_api(self, master: Master) -> Iterable[Step]:
         # Once the API servers compact, no member can show its hash at the snapshot's revision any more. These markers
         # stand behind the proof's barrier: a run that is resumed later does not ask for that proof again.
         proven = "record that every member is proven to be restored"
@@ -261,8 +262,6 @@ class Restore:
             values = {"member": master.etcd.member_path, **client_values(master.etcd)}
             title = "clear the snapshot's alarms: etcd is read-only until then"
             yield script_step(StepName.API_CLEAR_ALARMS, master, title, values, rerunnable=True)
-        if api := self.distro.start_api(master.host, master.view, self.run):
-            yield call_step(StepName.API_START, master, "start the API server", api)
 
     def _release(self) -> Phase:
         names = peer_names({master.name: master.host for master in self.masters}, self.views)

@@ -2,22 +2,23 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
 from orchestrator.core import timeouts
 from orchestrator.core.hosts.distro import Distro
 from orchestrator.core.hosts.etcd_config import EtcdConfig
 from orchestrator.core.hosts.network import api_addresses, peer_address, port_of
-from orchestrator.core.hosts.questions import api_values, client_values
+from orchestrator.core.hosts.questions import client_values
 from orchestrator.core.hosts.sockets import socket_pattern
-from orchestrator.core.inventory.inventory import Host
+from orchestrator.core.hosts.view import MasterView
+from orchestrator.core.inventory.inventory import Host, Inventory
 from orchestrator.core.model.call import Exec, Script
 from orchestrator.core.model.header import Values
 from orchestrator.core.model.plan import Order, Probe, Step
 from orchestrator.core.model.step_name import PhaseName, StepName, part_of
 from orchestrator.core.plans.master import ApiHost, Machine, Master
-from orchestrator.core.plans.steps import all_of, call_step, folder_of, joined, look, one, plain, script_step
+from orchestrator.core.plans.steps import all_of, call_step, joined, look, one, plain, script_step
 from orchestrator.core.runs.late import marker_of
 
 
@@ -28,11 +29,16 @@ def units_of(distro: Distro, host: Host) -> tuple[str, ...]:
 
 @dataclass(frozen=True, slots=True)
 class Services:
-    """The services of a run's hosts. ``stop_timeout_s``: how long a process has until its second signal."""
+    """The services of a run's hosts. ``stop_timeout_s``: how long a process has until its second signal.
+
+    If ``quorum_is_lost``, the outage has begun before the run, and nothing serves: processes get no time to finish
+    requests, no member leads, and an API server that starts late cannot fill its cache with old data.
+    """
 
     distro: Distro
     run: str
     stop_timeout_s: int
+    quorum_is_lost: bool = False
 
     # --- phase stop: etcd's clients, while etcd still answers -------------------------------------------
 
@@ -50,11 +56,12 @@ class Services:
             title = "move the manifests of API server and controllers away, so that kubelet ends them"
             yield self._withdrawal(StepName.STOP_PODS, machine, title, act)
         yield from self._unit_steps(StepName.STOP_UNIT, machine, self.distro.stop_units(machine.host))
-        seconds = self.stop_timeout_s
+        seconds = 0 if self.quorum_is_lost else self.stop_timeout_s
+        how = f"SIGTERM again after {seconds} s, SIGKILL after {2 * seconds} s" if seconds else "at once, by SIGKILL"
         yield self._processes(
             StepName.STOP_PROCESSES,
             machine,
-            f"end API server and controllers: SIGTERM again after {seconds} s, SIGKILL after {2 * seconds} s",
+            f"end API server and controllers: {how}",
             {"port": str(machine.view.api.port) if machine.view.api.is_there else ""},
             seconds,
             self.distro.ender(machine.host),
@@ -77,33 +84,44 @@ class Services:
     def down_steps(self, machine: Master | ApiHost, *, together: bool = False) -> Iterable[Step]:
         """Ends etcd, and the units that are stopped with it or after it. ``together`` says that the other members are
         stopped at the same time."""
-        withdrawal = None
-        if isinstance(machine, Master):
-            yield from (leader_waits(machine),) if together else ()
-            withdrawal = self.distro.withdraw_etcd(machine.host, machine.view, self.run)
-            if withdrawal:
-                title = "move etcd's manifest away, so that kubelet ends it"
-                yield self._withdrawal(StepName.DOWN_PODS, machine, title, withdrawal)
-                yield self._end_etcd(machine, self.distro.ender(machine.host))
-        groups = self.distro.down_units(machine.host)
-        yield from self._unit_steps(StepName.DOWN_UNIT, machine, groups)
-        if isinstance(machine, Master) and not withdrawal:
-            yield self._end_etcd(machine, groups[0][-1])  # its container outlives a runtime that has died or hangs
+        units = self._unit_steps(StepName.DOWN_UNIT, machine, self.distro.down_units(machine.host))
+        if not isinstance(machine, Master):
+            yield from units
+            return
+        if together and not self.quorum_is_lost:
+            yield leader_waits(machine)
+        withdrawal = self.distro.withdraw_etcd(machine.host, machine.view, self.run)
+        if withdrawal:
+            title = "move etcd's manifest away, so that kubelet ends it"
+            yield self._withdrawal(StepName.DOWN_PODS, machine, title, withdrawal)
+        if withdrawal and not self.quorum_is_lost:
+            yield self._end_etcd(machine)
+            yield from units
+        else:  # once the units are down, the step itself signals an etcd that is still alive
+            yield from units
+            yield self._end_etcd(machine)
 
-    def _end_etcd(self, master: Master, ender: str) -> Step:
-        """Ends an etcd that ``ender`` should have ended."""
-        grace_s = timeouts.MEMBER_GRACE_S
+    def _end_etcd(self, master: Master) -> Step:
+        """Ends an etcd that kubelet, the runtime or systemd should have ended."""
+        groups = self.distro.down_units(master.host)
+        is_withdrawn = self.distro.withdraw_etcd(master.host, master.view, self.run) is not None
+        ender = groups[0][-1] if groups and not is_withdrawn else self.distro.ender(master.host)
+        grace_s = timeouts.IDLE_MEMBER_GRACE_S if self.quorum_is_lost else timeouts.MEMBER_GRACE_S
         title = f"make sure that etcd ends: SIGTERM again after {grace_s} s, SIGKILL after {2 * grace_s} s"
-        return self._processes(
-            StepName.DOWN_PROCESSES, master, title, {"member": master.etcd.member_path}, grace_s, ender
-        )
+        values = {"member": master.etcd.member_path, **self._supervised_data(master)}
+        return self._processes(StepName.DOWN_PROCESSES, master, title, values, grace_s, ender)
+
+    def _supervised_data(self, machine: Master | ApiHost) -> dict[str, str]:
+        """The data volume, if a vendor's script in etcd's container works on it: that container must end, too."""
+        return {"data": machine.etcd.data} if isinstance(machine, Master) and self.distro.aided else {}
 
     def is_down(self, machine: Master | ApiHost) -> Script:
         """Whether nothing of the control plane is alive on it, and nothing uses the member's data or its addresses."""
         etcd = machine.etcd if isinstance(machine, Master) else None
         member = etcd.member_path if etcd else ""
         values: Values = {"member": member, "sockets": self._sockets(machine, etcd), "units": self.present(machine)}
-        return look("down/is_down.sh", values, "nothing of the control plane is alive, and nothing uses etcd's data")
+        question = "nothing of the control plane is alive, and nothing uses etcd's data"
+        return look("down/is_down.sh", {**values, **self._supervised_data(machine)}, question)
 
     def all_down(self, machines: Iterable[Machine]) -> Probe:
         """Whether all are stopped."""
@@ -112,7 +130,7 @@ class Services:
     def still_down(self, machines: Iterable[Machine], *others: Probe) -> Probe:
         """Whether all are still stopped, some time after the barrier of phase down. ``others`` are asked with it."""
         probe = joined(*others, all_of(machines, self.is_down))
-        dwell = {"dwell_s": timeouts.STOPPED_DWELL_S, "since": PhaseName.DOWN}
+        dwell = {} if self.quorum_is_lost else {"dwell_s": timeouts.STOPPED_DWELL_S, "since": PhaseName.DOWN}
         return probe.model_copy(update={"wait_s": timeouts.STOPPED_WAIT_S, **dwell})
 
     # --- what both share --------------------------------------------------------------------------------
@@ -186,21 +204,16 @@ class Services:
         }
         return look("stop/is_held.sh", values, "every unit is held down")
 
-    def lifts(self, machine: Master | ApiHost) -> str:
-        """The folder of the step that lets the host's API server start again."""
-        apart = self.distro.start_api(machine.host, machine.view, self.run)
-        return folder_of(machine, self.run, StepName.API_START if apart else StepName.START_LIFT)
-
-    def ready(self, machine: Master | ApiHost) -> Script:
-        """Asks whether the host's API server is ready."""
-        values: Values = {"starts": self.lifts(machine), **api_values(machine.host, machine.view, self.run)}
-        return look("api/is_ready.sh", values, "the API server on this host says that it is ready")
-
     def let_go(self, machine: Master | ApiHost) -> Iterable[Step]:
-        if rest := self.distro.start_controllers(machine.host, machine.view, self.run):
-            yield call_step(StepName.RELEASE_START, machine, "start controller-manager and scheduler", rest)
         values: Values = {"folder": machine.host.paths.units, "units": self.present(machine)}
         yield script_step(StepName.RELEASE_HOLD, machine, "remove the drop-ins", values, rerunnable=True)
+
+
+def quorum_is_lost(inventory: Inventory, views: Mapping[str, MasterView]) -> bool:
+    """Whether too few members run for a quorum. One that runs but refuses our certificate may be part of one."""
+    members = [views[host.name].member for host in inventory.masters]
+    running = sum(bool(member.live or member.refusal) for member in members)
+    return not any(member.has_quorum for member in members) and 2 * running <= len(members) + len(inventory.left_out)
 
 
 def start_order(masters: Iterable[Master]) -> Order:
@@ -241,11 +254,3 @@ def release_order(api_hosts: Sequence[ApiHost]) -> Order:
     """The order of the release. Hosts without a member have no claim: they come first, one step after the other, so
     that the masters' claims keep the run open until they are done."""
     return Order.SEQUENCE if api_hosts else Order.PARALLEL
-
-
-def api_host_steps(host: ApiHost, distro: Distro, run: str, undone: str = "") -> Iterable[Step]:
-    """The steps that lift the hold on a host without a member, and start its API server. ``undone`` is the run that set
-    the hold, if it is not this one."""
-    yield script_step(StepName.API_LIFT, host, "lift the hold", {"undone": undone}, rerunnable=True)
-    if api := distro.start_api(host.host, host.view, undone or run):  # who held it has moved its manifests too
-        yield call_step(StepName.API_START, host, "start the API server", api)

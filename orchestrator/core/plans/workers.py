@@ -26,31 +26,35 @@ from orchestrator.core.plans.strategy import Strategy
 from orchestrator.core.runs.phases import PHASES
 
 STEP = StepName.WORKERS_RESTART
+REBOOT_TITLE = "reboot the workers, without a drain"
 
 
 @dataclass(frozen=True, slots=True)
 class Workers:
-    """Plans the restart of one cluster's workers; ``with_masters``: and of what outlives a restore on its masters."""
+    """Plans the restart of one cluster's workers; ``with_masters``: and of what outlives a restore on its masters.
+    ``watches_are_stale``: the cluster's revision has gone back."""
 
     inventory: Inventory
     views: Mapping[str, MasterView]
     distro: Distro
     run: str
     with_masters: bool
+    watches_are_stale: bool = False
 
     def phase(self) -> Phase:
         """One step per host. Vendor's page: after a restore "worker nodes also will need to be restarted"."""
         policy = self.inventory.policies.workers
-        workers = self.inventory.workers
+        # A worker that did not answer comes last: its failure must not keep the others from their restart.
+        workers = sorted(self.inventory.workers, key=lambda worker: worker.name not in self.views)
         note = ""
         if policy.restart is Restart.NONE:
             note = "the policy leaves the workers alone: their watches are stale until you restart them"
         elif not workers:
-            note = "no workers in the inventory"
+            note = "every worker is skipped" if self.inventory.skipped else "no workers in the inventory"
         steps = () if note else tuple(self._restart(worker) for worker in workers)
         return Phase(
             name=PhaseName.WORKERS,
-            title=PHASES[PhaseName.WORKERS].title,
+            title=REBOOT_TITLE if steps and policy.restart is Restart.REBOOT else PHASES[PhaseName.WORKERS].title,
             steps=(*self._masters_pods(), *steps),
             order=Order.ROLLING,
             batch=policy.batch_size(len(workers)),
@@ -85,7 +89,7 @@ class Workers:
             "workers/is_restarted.sh",
             {
                 "restarts": f"{worker.paths.state}/{self.run}/steps/{STEP}",
-                "how": policy.restart.value,
+                "how": self._how(worker).value,
                 "kubelet": f"{worker.units.kubelet}.service",
             },
         )
@@ -107,17 +111,26 @@ class Workers:
         )
 
     def _node_looks(self, worker: Host) -> Iterator[Look]:
-        for master in self.inventory.masters:
-            view = self.views[master.name]
-            if view.member.config:
-                ways = {**client_values(view.member.config), **api_values(master, view, self.run)}
-                values = {"node": worker.node, "prefix": view.api.etcd_prefix, **ways}
-                yield Look(host=master.name, call=look("workers/is_node_ready.sh", values))
+        for host in self.inventory.stopped:
+            view = self.views.get(host.name)
+            if view is None:
+                continue
+            member = client_values(view.member.config) if view.member.config else {}
+            values = {"node": worker.node, "prefix": view.api.etcd_prefix, **member, **api_values(host, view, self.run)}
+            yield Look(host=host.name, call=look("workers/is_node_ready.sh", values))
+
+    def _how(self, worker: Host) -> Restart:
+        """The policy. If the distribution relies on the runtime to end containers with old watches, and this worker's
+        runtime would not, the step ends them."""
+        restart = self.inventory.policies.workers.restart
+        survive = f"{worker.units.runtime}.service" not in units_of(self.distro, worker)
+        must_end = self.watches_are_stale and self.distro.restart_ends_pods and survive
+        return Restart.PODS if restart is Restart.SERVICES and must_end else restart
 
     def _act(self, worker: Host) -> tuple[str, Act]:
-        if self.inventory.policies.workers.restart is Restart.REBOOT:
-            return "reboot", Reboot()
-        units, ends_pods = units_of(self.distro, worker), self.inventory.policies.workers.restart is Restart.PODS
+        if self._how(worker) is Restart.REBOOT:
+            return "reboot, without a drain", Reboot()
+        units, ends_pods = units_of(self.distro, worker), self._how(worker) is Restart.PODS
         return (
             "restart services, then every container of its pods" if ends_pods else "restart services",
             Script(
@@ -139,7 +152,17 @@ def workers_phase(
 ) -> Phase:
     """The phase of a restore by that strategy."""
     is_bumped = strategy.expected.revision > strategy.snapshot.revision
-    return Workers(inventory, views, distro, run, with_masters=not is_bumped and outlives(inventory, distro)).phase()
+    with_masters = not is_bumped and outlives(inventory, distro)
+    return Workers(inventory, views, distro, run, with_masters, watches_are_stale=not is_bumped).phase()
+
+
+def for_rollback(inventory: Inventory) -> Inventory:
+    """Return the inventory with the restart policy of a rollback.
+
+    A rollback cannot bump the revision: that takes a new restore, and the data would no longer be what is proven
+    unchanged. So a restart of the services alone would leave every pod with the watches of the restored cluster.
+    """
+    return inventory.with_restart(Restart.PODS) if inventory.policies.workers.restart is Restart.SERVICES else inventory
 
 
 def restart_workers(

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import hashlib
+
 import pytest
 
 from orchestrator.core.model.call import Exec, Script
@@ -50,3 +52,12 @@ def test_the_products_texts_are_rendered() -> None:
     assert set(plan().files) < set(scripts())
     for name, text in plan().files.items():
         assert text == scripts()[name]
+
+
+def test_a_script_of_an_earlier_release_is_ours_under_its_own_name_alone() -> None:
+    earlier = "echo an earlier text\n"
+    sums = f"{hashlib.sha256(earlier.encode()).hexdigest()}  stop/hold.sh\n"
+    found = Scripts({"host/stop/hold.sh": "echo today\n", "released/0.1.0.sha256": sums})
+    assert found.is_ours("stop/hold.sh", earlier)
+    assert not found.is_ours("stop/hold.sh", f"{earlier}rm -rf /\n")
+    assert not found.is_ours("keep/copy.sh", earlier)

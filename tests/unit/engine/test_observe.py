@@ -6,7 +6,7 @@ import pytest
 
 from orchestrator.core.model.outcome import Failure, Output
 from orchestrator.engine.observe import _offset, refuse_silent
-from orchestrator.errors import LoginError, OrchestratorError, UnreachableError, ours
+from orchestrator.errors import LoginError, OrchestratorError, UnreachableError, again, ours
 
 
 def silent(failure: Failure, detail: str = "") -> Output:
@@ -18,7 +18,6 @@ def silent(failure: Failure, detail: str = "") -> Output:
     [
         ((Failure.UNREACHABLE,), UnreachableError, 4, "--without HOST"),
         ((Failure.HOST_KEY,), UnreachableError, 4, ""),
-        ((Failure.TIMEOUT,), UnreachableError, 4, "--without HOST"),
         ((Failure.LOGIN,), LoginError, 12, "correct the login"),
         ((Failure.SUDO, Failure.LOGIN), LoginError, 12, "correct the login"),
         ((Failure.LOGIN, Failure.UNREACHABLE), UnreachableError, 4, "--without HOST"),
@@ -39,8 +38,12 @@ def test_masters_without_an_answer(
     assert raised.value.next_step == ours("check")
 
 
-def test_all_masters_answer() -> None:
-    refuse_silent({})
+def test_a_slow_master_is_not_taken_for_a_lost_one() -> None:
+    slow = Output(None, failure=Failure.TIMEOUT, detail="observe/host.sh took longer than 300 s", limit_s=300)
+    with pytest.raises(UnreachableError, match="overloaded") as raised:
+        refuse_silent({"master-1": slow})
+    assert "--without" not in raised.value.message
+    assert raised.value.next_step == again("--host-timeout", "1500")
 
 
 @pytest.mark.parametrize(

@@ -28,7 +28,9 @@ from orchestrator.errors import RefusedError, again
 def abort(undone: Undone) -> tuple[Phase, ...]:
     """The phases of an abort. Raises RefusedError after the point of no return; before it all old data is intact."""
     if undone.begun(PhaseName.START):
-        raise undone.refused("is past its point of no return: it can only be rolled back", "rollback")
+        following = "rollback" if undone.plan.had_quorum else "resume"
+        raise undone.refused("is past its point of no return: it can only be resumed or rolled back", following)
+    undone.refuse_if_it_took_over()
     refuse_way_back(undone)
     _refuse_missing(undone)
     stopped = undone.begun(PhaseName.STOP) or bool(undone.holds)
@@ -79,7 +81,7 @@ def _unschedule_steps(undone: Undone, master: Master) -> Iterable[Step]:
 def _start_again(undone: Undone) -> Phase:
     """Starts etcd on the files that were there before the run. The barrier asks for a quorum only if there was one."""
     barrier = all_of(undone.masters, undone.running, wait_s=timeouts.PROVEN_WAIT_S)
-    if undone.had_quorum:
+    if undone.plan.had_quorum:
         barrier = undone.equal(undone.masters, old=True)
     steps = (
         step

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from dataclasses import replace
+from itertools import count
 
 from orchestrator.core import timeouts
 from orchestrator.core.model.plan import Phase, Step
@@ -20,15 +22,20 @@ from orchestrator.core.text import size
 from orchestrator.errors import RefusedError, ours
 
 
+class NothingLeftError(RefusedError):
+    """The run has left nothing that a finish could delete."""
+
+
 def finish(undone: Undone) -> tuple[Phase, ...]:
     """The phases of a finish: prove the members once more, then delete. Raises RefusedError before the release."""
     masters = undone.masters
-    if not all(undone.left[master.name].released for master in masters):
+    # A master that was replaced since the run has no marker of its release, and no claim.
+    if undone.claims or not any(left.released for left in undone.left.values()):
         raise undone.refused("is still open", "resume")
     if undone.plan.kind != "join":  # a join does not wait for other masters that are to join
         _refuse_open(undone)
-    if not any(it.paths for it in undone.left.values()):
-        raise RefusedError(f"run {undone.plan.run} has nothing left to delete", ours("status", undone.plan.run))
+    if not any(left.paths for by_host in (undone.left, *undone.others.values()) for left in by_host.values()):
+        raise NothingLeftError(f"run {undone.plan.run} has nothing left to delete", ours("runs"))
     steps = tuple(step for master in masters for step in (*_removals(undone, master), release_step(master)))
     return (
         claim_phase(undone, masters, takes_over=False),
@@ -51,24 +58,19 @@ def _refuse_open(undone: Undone) -> None:
 
 def _removals(undone: Undone, master: Master) -> Iterable[Step]:
     """A step for each path that is deleted; its title has the size."""
-    left = undone.left[master.name]
-    with_data = undone.before(master).kept_wal if left.kept == "whole" else ""  # the old log goes with the old data
-    paths = [found for found in left.paths if found[0] != with_data]
-    for number, (path, size_bytes) in enumerate(paths, start=1):
-        name, title = part_of(StepName.RELEASE_REMOVE, str(number)), f"delete {path} ({size(size_bytes)})"
-        if left.kept == "whole" and path == undone.before(master).kept:
-            yield _unkeep(undone, master, title)
-        else:
-            maker = undone.plan.run if undone.plan.run in path else undone.plan.undoes
-            yield removal_step(maker, master, name, title, path)
+    numbers = count(1)
+    for run, by_host in {undone.plan.run: undone.left, **undone.others}.items():
+        left, then = by_host[master.name], replace(master, run=run)
+        is_whole = left.kept == "whole"
+        for path, size_bytes in left.paths:
+            title = f"delete {path} ({size(size_bytes)})"
+            if is_whole and path == then.kept:
+                name = part_of(StepName.RELEASE_UNKEEP, run) if run in undone.others else StepName.RELEASE_UNKEEP
+                yield _unkeep(name, then, title)
+            elif not (is_whole and path == then.kept_wal):  # the old log goes with the old data
+                yield removal_step(run, master, part_of(StepName.RELEASE_REMOVE, str(next(numbers))), title, path)
 
 
-def _unkeep(undone: Undone, master: Master, title: str) -> Step:
-    before = undone.before(master)
-    values = {
-        "member": master.etcd.member_path,
-        "kept": before.kept,
-        "undone": undone.plan.run,
-        "kept_wal": before.kept_wal,
-    }
-    return script_step(StepName.RELEASE_UNKEEP, master, title, values, timeout_s=timeouts.HASH_S, rerunnable=True)
+def _unkeep(name: str, master: Master, title: str) -> Step:
+    values = {"member": master.etcd.member_path, "kept": master.kept, "undone": master.run, "kept_wal": master.kept_wal}
+    return script_step(name, master, title, values, timeout_s=timeouts.HASH_S, rerunnable=True)

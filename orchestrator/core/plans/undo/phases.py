@@ -16,10 +16,11 @@ from orchestrator.core.model.call import Script
 from orchestrator.core.model.header import Values
 from orchestrator.core.model.plan import Order, Phase, Probe, Step
 from orchestrator.core.model.step_name import PhaseName, StepName
+from orchestrator.core.plans.api import ApiStart
 from orchestrator.core.plans.master import ApiHost, Master
-from orchestrator.core.plans.services import api_host_steps, release_order, start_member
-from orchestrator.core.plans.steps import all_of, call_step, is_ours, one, script_step
-from orchestrator.core.plans.undo.target import Undone, steps_of
+from orchestrator.core.plans.services import release_order, start_member
+from orchestrator.core.plans.steps import all_of, is_ours, one, script_step
+from orchestrator.core.plans.undo.target import Undone
 from orchestrator.core.plans.volumes import Occasion, hook_note, hook_steps, pause_step
 from orchestrator.errors import RefusedError, again
 
@@ -78,30 +79,21 @@ def volumes_phase(undone: Undone, kind: str, held: Probe | None = None) -> tuple
 
 
 def api_phase(undone: Undone, masters: Sequence[Master]) -> tuple[Phase, ...]:
-    """Starts the API servers that do not start with etcd, waits for those of these masters if they can become ready,
-    and starts the other masters."""
-    api = undone.again()[PhaseName.API]
-    steps = [step for master in undone.masters for step in _api_step(undone, master)]
-    held_by, distro = _withdrawn_by(undone), undone.distro
-    steps += [step for host in undone.api_hosts for step in api_host_steps(host, distro, undone.run, held_by)]
-    barrier = None
-    if api.barrier and (undone.had_quorum or undone.begun(PhaseName.START)):
-        names = {master.name for master in masters} | {host.name for host in undone.api_hosts}
-        looks = tuple(asked for asked in api.barrier.looks if asked.host in names)
-        barrier = api.barrier.model_copy(update={"looks": looks})
-    if undone.had_quorum or undone.begun(PhaseName.START):
-        others = [master for master in undone.masters if master not in masters]
-        steps += [
-            step for master in others for step in start_steps(undone, master, undone.returned, phase=PhaseName.API)
-        ]
+    """Starts the other masters, then the API servers and controllers that do not start with etcd. Waits for those of
+    these masters if they can become ready."""
+    api = ApiStart(undone.distro, undone.run, _withdrawn_by(undone))
+    can_serve = undone.plan.had_quorum or undone.begun(PhaseName.START)
+    awaited: tuple[Master | ApiHost, ...] = (*masters, *undone.api_hosts) if can_serve else ()
+    steps: list[Step] = []
+    for machine in undone.machines:
+        if isinstance(machine, Master) and machine not in masters:
+            steps += start_steps(undone, machine, undone.returned, phase=PhaseName.API)
+        steps += api.steps(machine, waits=machine in awaited)
+    barrier = api.barrier(awaited)
     if not steps and not barrier:
         return ()
-    return (api.model_copy(update={"steps": tuple(steps), "barrier": barrier, "destructive": False}),)
-
-
-def _api_step(undone: Undone, master: Master) -> Iterable[Step]:
-    if api := undone.distro.start_api(master.host, master.view, _withdrawn_by(undone)):
-        yield call_step(StepName.API_START, master, "start the API server", api)
+    changes = {"steps": tuple(steps), "barrier": barrier, "destructive": False}
+    return (undone.again()[PhaseName.API].model_copy(update=changes),)
 
 
 def _withdrawn_by(undone: Undone) -> str:
@@ -143,8 +135,7 @@ def release_phase(
     undone: Undone, blocks: Sequence[str], removals: Callable[[Master], Iterable[Step]], *, held: bool
 ) -> Phase:
     """Removes the run's lines from hosts files and its drop-ins from units, and releases the hosts."""
-    release = undone.again()[PhaseName.RELEASE]
-    steps = [step for host in undone.api_hosts if held for step in _let_go(undone, release, host)]
+    steps = [step for host in undone.api_hosts if held for step in undone.services.let_go(host)]
     for master in undone.masters:
         if master.name in blocks:
             hosts = master.host.paths.hosts
@@ -157,15 +148,9 @@ def release_phase(
                     rerunnable=True,
                 )
             )
-        steps += _let_go(undone, release, master) if held else ()
+        steps += undone.services.let_go(master) if held else ()
         steps += [*removals(master), release_step(master)]
     return undo_phase(PhaseName.RELEASE, "release the hosts", steps, order=release_order(undone.api_hosts))
-
-
-def _let_go(undone: Undone, release: Phase, machine: Master | ApiHost) -> Iterable[Step]:
-    if rest := undone.distro.start_controllers(machine.host, machine.view, _withdrawn_by(undone)):
-        yield call_step(StepName.RELEASE_START, machine, "start controller-manager and scheduler", rest)
-    yield from steps_of(release, StepName.RELEASE_HOLD, machine)
 
 
 def unplace_step(undone: Undone, master: Master) -> Step:

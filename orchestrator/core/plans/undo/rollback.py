@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
-from orchestrator.core.inventory.declared import Restart
-from orchestrator.core.model.plan import Phase, Probe, Step
+from collections.abc import Iterator, Sequence
+
+from orchestrator.core.model.finding import Finding, block
+from orchestrator.core.model.plan import Phase, Plan, Probe, Step
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.plans.master import Master
 from orchestrator.core.plans.steps import all_of, script_step
@@ -18,9 +20,9 @@ from orchestrator.core.plans.undo.phases import (
     volumes_phase,
 )
 from orchestrator.core.plans.undo.target import Undone
-from orchestrator.core.plans.workers import Workers, outlives
+from orchestrator.core.plans.workers import Workers, for_rollback, outlives
 from orchestrator.core.text import listed
-from orchestrator.errors import RefusedError
+from orchestrator.errors import RefusedError, ours
 
 
 def rollback(undone: Undone) -> tuple[Phase, ...]:
@@ -44,6 +46,21 @@ def rollback(undone: Undone) -> tuple[Phase, ...]:
     )
 
 
+def check_rollback(plan: Plan, superseded_by: Sequence[str]) -> Iterator[Finding]:
+    """Find why a rollback of this restore is probably a mistake."""
+    if not plan.had_quorum:
+        what = (
+            f"the cluster had no quorum before run {plan.run}: its old data will probably not serve, "
+            "and etcd would stay down"
+        )
+        remedy = "restore another snapshot instead; if the old data is good: --override old-quorum"
+        yield block("old-quorum", "", what, remedy, can_override=True)
+    if superseded_by:
+        what = f"later restores have superseded run {plan.run}: {listed(superseded_by)}; their data would be replaced"
+        remedy = f"roll back run {superseded_by[-1]} first; to go back in one step: --override superseded"
+        yield block("superseded", "", what, remedy, can_override=True)
+
+
 def _refuse_lost(undone: Undone) -> None:
     """Raises RefusedError if old data is missing, or if those that had none are missed for a quorum. Lost masters are
     no reason: what is left is as before the run, and free for a new restore."""
@@ -51,12 +68,15 @@ def _refuse_lost(undone: Undone) -> None:
         if not undone.old_data(master):
             raise RefusedError(
                 f"{master.name}: the old data of run {undone.plan.run} is missing from {undone.before(master).kept}; "
-                "mount its disk, put it back there, or restore a snapshot"
+                "mount its disk, put it back there, or restore a snapshot",
+                ours("status"),
             )
     if undone.without_data and len(undone.with_data) <= (len(undone.masters) + len(undone.inventory.left_out)) // 2:
         empty = [master.name for master in undone.without_data]
         names = listed(empty + [host.name for host in undone.inventory.left_out])
-        raise RefusedError(f"no old data on {names}: the other masters are not a quorum; restore a snapshot")
+        raise RefusedError(
+            f"no old data on {names}: the other masters are not a quorum; restore a snapshot", ours("status")
+        )
 
 
 def _check_kept(undone: Undone, *, held: Probe | None) -> Phase:
@@ -93,11 +113,7 @@ def _swap_step(undone: Undone, master: Master) -> Step:
 
 
 def _restart_workers(undone: Undone) -> Phase:
-    """A rollback cannot bump the revision: that takes a new restore, and the data would no longer be what is proven
-    unchanged. So a restart of the services alone would leave every pod with the watches of the restored cluster."""
-    inventory = undone.inventory
-    if inventory.policies.workers.restart is Restart.SERVICES:
-        inventory = inventory.with_restart(Restart.PODS)
+    inventory = for_rollback(undone.inventory)
     return Workers(
         inventory, undone.views, undone.distro, undone.run, with_masters=outlives(inventory, undone.distro)
     ).phase()

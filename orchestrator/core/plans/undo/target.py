@@ -12,13 +12,14 @@ from orchestrator.core.inventory.declared import Restart
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.outcome import ActRecord, ActState
-from orchestrator.core.model.plan import Estimate, Order, Phase, Plan, Probe, Step
+from orchestrator.core.model.plan import Estimate, Order, Phase, Plan, Probe
 from orchestrator.core.model.step_name import PhaseName, StepName, phase_of, step_name
 from orchestrator.core.plans.master import ApiHost, Master, api_hosts_of, masters_of
 from orchestrator.core.plans.restore import Restore, strategy_of
 from orchestrator.core.plans.services import Services, start_order, units_of
 from orchestrator.core.plans.steps import equal, folder_of, look
 from orchestrator.core.plans.summary import UPLINK_BYTES_PER_S, estimate, never_start
+from orchestrator.core.runs.down import Down
 from orchestrator.core.runs.late import late_masters
 from orchestrator.core.text import listed
 from orchestrator.core.timeouts import RESTART_S
@@ -40,7 +41,8 @@ class Left:
 @dataclass(frozen=True, slots=True)
 class Undone:
     """The run of ``plan``, to be undone. ``records``, ``left``, ``claims`` and ``holds`` are what its hosts say, by
-    host. ``run`` is the id of the undo itself, which ``laptop`` makes."""
+    host. ``run`` is the id of the undo itself, which ``laptop`` makes. ``others`` is what the other runs that a finish
+    cleans up have left, by run and host. ``down`` is what is down because of the run and those that it took over."""
 
     plan: Plan
     inventory: Inventory
@@ -52,6 +54,8 @@ class Undone:
     left: Mapping[str, Left]
     claims: Mapping[str, Claim] = field(default_factory=dict)
     holds: Mapping[str, str] = field(default_factory=dict)
+    others: Mapping[str, Mapping[str, Left]] = field(default_factory=dict)
+    down: Down = field(default_factory=dict)
 
     @property
     def masters(self) -> tuple[Master, ...]:
@@ -98,12 +102,6 @@ class Undone:
         return not is_kept and master.name in late_masters(self.plan, self.records)
 
     @property
-    def had_quorum(self) -> bool:
-        """Whether a quorum answered before the run: only then could a safety snapshot be taken."""
-        safeguard = self.plan.phase(PhaseName.SAFEGUARD)
-        return safeguard is not None and bool(safeguard.steps)
-
-    @property
     def order(self) -> Order:
         """In which order its masters start."""
         return start_order(self.masters)
@@ -144,6 +142,11 @@ class Undone:
         strategy = strategy_of(plan.strategy, snapshot, self.masters, self.distro, self.run, plan.tool, bump=plan.bump)
         restore = Restore(self.inventory, self.views, self.distro, strategy, self.run, self.laptop)
         return {phase.name: phase for phase in restore.from_stop()}
+
+    def refuse_if_it_took_over(self) -> None:
+        """Raises RefusedError if the run took over from one that had stopped services: they would stay down."""
+        if self.plan.kind == "restore" and self.plan.undoes and self.down:
+            raise self.refused(f"took over from run {self.plan.undoes}: there is no state to return to", "resume")
 
     def refused(self, what: str, command: str) -> RefusedError:
         """The error for an undo that does not fit. ``command`` is the one to use instead."""
@@ -203,18 +206,17 @@ def with_member_paths(views: Mapping[str, MasterView], plan: Plan) -> dict[str, 
     return found
 
 
-def steps_of(phase: Phase, name: StepName, master: Master | ApiHost) -> tuple[Step, ...]:
-    """The steps of that name on that master."""
-    return tuple(step for step in phase.steps if step.id == f"{name}/{master.name}")
-
-
 def lost_by_undo(kind: str, undone: Undone) -> tuple[str, ...]:
     """What the cluster or the operator loses by that kind of undo."""
     run, restored = undone.plan.run, undone.plan.restored
     if kind == "finish" and undone.plan.kind == "join":
         return ("the data of the failed member; the member that replaced it is proven first",)
     if kind == "finish":
-        return (f"the rollback: without the deleted data, run {run} can no longer be rolled back",)
+        names = listed([name for name, left in undone.others.items() if any(it.paths for it in left.values())])
+        others = (f"the files and kept data of earlier runs that were undone or replaced: {names}",) if names else ()
+        if undone.plan.is_undo:
+            return (f"the data that run {run} has set aside", *others)
+        return (f"the rollback: without the deleted data, run {run} can no longer be rolled back", *others)
     if kind != "rollback" or restored is None:
         return ()
     newest = max((view.member.revision for view in undone.views.values()), default=0)

@@ -21,9 +21,9 @@ from orchestrator.errors import RefusedError, ours
 def unlock(undone: Undone) -> tuple[Phase, ...]:
     """The phases of an unlock: release the masters of a run that has stopped nothing, or only one failed member, which
     stays down. Raises RefusedError if it has stopped more."""
-    if undone.plan.kind != "join" and (undone.begun(PhaseName.STOP) or undone.holds):
-        following = "resume" if undone.plan.undoes else "rollback" if undone.begun(PhaseName.START) else "abort"
-        raise undone.refused("has begun to stop services: resume or abort it instead", following)
+    undone.refuse_if_it_took_over()
+    if undone.plan.kind != "join" and (undone.begun(PhaseName.STOP) or undone.holds or undone.down):
+        raise undone.refused("has begun to stop services: resume it, or see `status` for the other ways", "resume")
     held = tuple(master for master in undone.masters if master.name in undone.claims)
     if not held:
         raise RefusedError(f"run {undone.plan.run} holds no master", ours("status", undone.plan.run))

@@ -111,13 +111,13 @@ def test_the_plan_says_how_large_the_cluster_will_be(members: int, lost: int, sa
     assert said in plan(cluster, views, strategy="manual").lost[-2]
 
 
-@pytest.mark.parametrize("way_back", ["abort", "rollback"])
-def test_a_run_that_loses_its_quorum_can_only_be_undone(way_back: str) -> None:
+def test_a_run_that_loses_its_quorum_cannot_go_on() -> None:
+    way_back = ours("abort")
     whole = plan(views=with_tool(), strategy="manual")
     made = leave_out(whole, ["master-2", "master-3"])
     with pytest.raises(RefusedError, match="1 of 3 members would remain, which is not a quorum") as refused:
         refuse_minority(made, way_back)
-    assert refused.value.next_step == ours(way_back, made.run, "--without", "master-2", "--without", "master-3")
+    assert refused.value.next_step == way_back
     refuse_minority(leave_out(whole, ["master-2"]), way_back)
     assert (
         leave_out(whole, ["master-2"])
@@ -141,10 +141,9 @@ def test_a_master_whose_disk_is_gone_may_still_answer() -> None:
     assert blockers(check_all(inventory().leave_out([LOST]), None, views, frozenset())) == ()
 
 
-@pytest.mark.parametrize("name", ["worker-1", "master-9"])
-def test_only_masters_are_left_out(name: str) -> None:
+def test_an_unknown_host_is_not_left_out() -> None:
     with pytest.raises(UsageError):
-        inventory().leave_out([name])
+        inventory().leave_out(["master-9"])
 
 
 # --- In the middle of a run -----------------------------------------------------------------------------

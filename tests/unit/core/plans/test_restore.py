@@ -416,3 +416,15 @@ def test_what_others_lose_is_told_with_what_to_restart() -> None:
     calico, other = tenants_lost({"/calico": 1203, "/mine": 1})
     assert "/calico (1,203 keys); after the restore, restart calico-node" in calico
     assert other.endswith("/mine (1 key); after the restore, restart what uses it")
+
+
+@pytest.mark.parametrize("quorum", [True, False])
+def test_nothing_waits_for_a_graceful_stop_without_a_quorum(quorum: bool) -> None:
+    made = plan(views=masters(quorum=quorum))
+    steps = {step.name: step for phase in made.phases for step in phase.steps}
+    kill, barrier = steps["stop.processes"].act, phase_of(made, PhaseName.COMMIT).barrier
+    assert isinstance(kill, Script)
+    assert barrier is not None
+    assert (kill.values["seconds"], "down.last" in steps, barrier.dwell_s) == (
+        ("3", True, 2) if quorum else ("0", False, 0)
+    )

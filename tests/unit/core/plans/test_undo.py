@@ -94,7 +94,8 @@ def test_an_undo_is_complete_when_it_has_released_every_master(kind: PlanKind, p
         for host in MASTERS
     }
     assert is_released(made, done)
-    assert not is_released(made, done | {"master-2": []})
+    assert not is_released(made, done | {"master-2": done["master-2"][:1]})
+    assert is_released(made, done | {"master-2": []}), "a master that was replaced since has no markers"
     assert "nothing was stopped" not in outlook(made, records("claim.take"), {}).sentence
 
 
@@ -152,10 +153,11 @@ def test_an_abort_puts_the_data_back_where_the_run_had_found_it() -> None:
     assert {it["member"] for it in put_back.values()} == {f"{DATA}/etcd0/member"}
 
 
-def test_an_abort_after_a_start_is_refused() -> None:
+@pytest.mark.parametrize(("quorum", "following"), [(True, "rollback"), (False, "resume")])
+def test_an_abort_after_a_start_is_refused(quorum: bool, following: str) -> None:
     with pytest.raises(RefusedError, match="is past its point of no return") as refused:
-        abort.abort(undone(*STARTED))
-    assert refused.value.next_step == ours("rollback", RUN)
+        abort.abort(undone(*STARTED, quorum=quorum))
+    assert refused.value.next_step == ours(following, RUN)
 
 
 def test_a_start_that_was_only_handed_over_has_not_begun() -> None:
@@ -348,11 +350,11 @@ def test_an_agent_has_made_what_it_has_made() -> None:
     assert {step.name for step in release.steps} == {"release.host"}
 
 
-@pytest.mark.parametrize(("steps", "following"), [(("stop.hold",), "abort"), (("stop.hold", "start.lift"), "rollback")])
-def test_what_has_stopped_services_is_not_unlocked(steps: tuple[str, ...], following: str) -> None:
+@pytest.mark.parametrize("steps", [("stop.hold",), ("stop.hold", "start.lift")])
+def test_what_has_stopped_services_is_not_unlocked(steps: tuple[str, ...]) -> None:
     with pytest.raises(RefusedError, match="has begun to stop") as refused:
         unlock.unlock(undone(*steps))
-    assert refused.value.next_step == ours(following, RUN)
+    assert refused.value.next_step == ours("resume", RUN)
 
 
 def test_what_holds_services_down_is_not_unlocked() -> None:
@@ -425,7 +427,9 @@ def test_too_few_masters_for_a_quorum_are_freed_without_waiting_for_one(kind: Pl
     judges = {phase.barrier.judge for phase in fit if phase.barrier}
     assert Judge.EQUAL not in judges
     assert not [step for phase in fit if phase.name is PhaseName.WORKERS for step in phase.steps]
-    ended = made.plan.model_copy(update={"kind": kind, "undoes": RUN, "phases": fit, "snapshot": None})
+    ended = made.plan.model_copy(
+        update={"kind": kind, "undoes": RUN, "phases": fit, "snapshot": None, "snapshot_path": ""}
+    )
     lines = dict(result_lines(ended, Result(), 60.0, "prod-1.yml"))
     assert "too few masters are left for a quorum" in lines["result"]
     assert lines["next"] == "orchestrator check -i prod-1.yml --without master-2 --without master-3"

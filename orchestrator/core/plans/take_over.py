@@ -1,0 +1,58 @@
+"""Turns a restore into one that takes over from a run that cannot finish.
+
+A restore already copes with stopped services, a hold, withdrawn manifests and missing data. So only three things are
+added: the claims change hands, which fences the earlier run for good; a restore that it has scheduled is disarmed; and
+its lines in the hosts files are removed. Its kept data stays until `finish`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from orchestrator.core.model.call import Script
+from orchestrator.core.model.plan import Phase, Plan, Step
+from orchestrator.core.model.step_name import PhaseName, StepName, part_of, step_name
+from orchestrator.core.plans.master import Master
+from orchestrator.core.plans.steps import script_step
+from orchestrator.core.runs.markers import parse_run
+
+
+def taking_over(phases: Sequence[Phase], masters: Sequence[Master], run: str, plan: Plan | None) -> tuple[Phase, ...]:
+    """Return the phases of a restore that takes over from ``run``. ``plan`` is that run's, if it can be read."""
+    first_steps = {
+        PhaseName.COMMIT: tuple(_disarm(masters, run)),
+        PhaseName.RELEASE: tuple(_remove_hosts_lines(masters, plan)) if plan else (),
+    }
+    changed = []
+    for phase in phases:
+        if phase.name is PhaseName.CLAIM:
+            title = f"take over every master from run {run}, so that it can do nothing more"
+            changes = {"title": title, "steps": tuple(_claim_from(step, run) for step in phase.steps)}
+        else:
+            changes = {"steps": (*first_steps.get(phase.name, ()), *phase.steps)}
+        changed.append(phase.model_copy(update=changes))
+    return tuple(changed)
+
+
+def _claim_from(step: Step, run: str) -> Step:
+    assert isinstance(step.act, Script)
+    return step.model_copy(update={"act": step.act.model_copy(update={"values": {**step.act.values, "undone": run}})})
+
+
+def _disarm(masters: Sequence[Master], run: str) -> Iterator[Step]:
+    for master in masters:
+        if "restore.db" in master.view.volume.data_entries:
+            title = f"rename the restore.db of run {run}"
+            values = {"data": master.etcd.data, "undone": run}
+            yield script_step(StepName.COMMIT_DISARM, master, title, values, rerunnable=True)
+
+
+def _remove_hosts_lines(masters: Sequence[Master], plan: Plan) -> Iterator[Step]:
+    """Yield the steps that the earlier run would have ended with. Its plan comes from a host, so only ids are taken."""
+    by_name = {master.name: master for master in masters}
+    for step in (step for phase in plan.phases for step in phase.steps):
+        if step_name(step.name) is StepName.RELEASE_HOSTS and step.host in by_name and isinstance(step.act, Script):
+            master, author = by_name[step.host], parse_run(str(step.act.values.get("undone") or plan.run))
+            values = {"hosts": master.host.paths.hosts, "undone": author}
+            title = f"remove the lines of run {author} from {master.host.paths.hosts}"
+            yield script_step(part_of(StepName.RELEASE_HOSTS, author), master, title, values, rerunnable=True)
