@@ -15,7 +15,7 @@ OrchestratorError                      1   failed, nothing changed on any host
 from __future__ import annotations
 
 import shlex
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Literal
 
@@ -59,7 +59,8 @@ class OrchestratorError(Exception):
     """A failure, shown to the operator as `error: ...` and, if a command continues from here, `next: ...`.
 
     ``message`` says what failed, where and why, and what to do about it if no command does that. ``details`` is the
-    path of a file on this laptop that says more, or empty.
+    path of a file on this laptop that says more, or empty. ``down`` has, by host, what runs of this program have
+    stopped and not started again; None if nobody has found that out yet.
     """
 
     exit_code = 1
@@ -69,6 +70,7 @@ class OrchestratorError(Exception):
         self.message = message
         self.next_step = next_step
         self.details = ""
+        self.down: Mapping[str, Sequence[str]] | None = None
 
 
 class RefusedError(OrchestratorError):

@@ -42,14 +42,15 @@ class HostApi:
 
 async def find_api(cluster: Cluster) -> HostApi:
     """The first host whose API server answers. Raises LockedError during a run, UnreachableError if none answers."""
-    names = {host.name for host in cluster.inventory.stopped}
-    seen = await cluster.observe(names & cluster.remotes.keys(), all_must_answer=False)
+    # The declared kubeconfig alone: one that is found on the host may lack the right to write.
+    declared = {host.name: host for host in cluster.inventory.stopped}
+    seen = await cluster.observe(declared.keys() & cluster.remotes.keys(), all_must_answer=False)
     refusals.refuse_claimed(seen)
     faults = []
     for name, view in seen.views.items():
         if not view.api.is_there:
             continue
-        host = cluster.inventory.host(name)
+        host = declared[name]
         found = HostApi(cluster, name, Door(view.api.port, api_addresses(host, view), host.paths.kubeconfig))
         said = await found.call((Request("GET", "/readyz"),))
         if not said.fault and said.answers[0].is_good:

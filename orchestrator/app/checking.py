@@ -12,13 +12,14 @@ from orchestrator.core.checks import Method, check_all
 from orchestrator.core.checks.backup_facts import changed_since
 from orchestrator.core.checks.cluster import hook_missing
 from orchestrator.core.checks.hosts import no_answer
+from orchestrator.core.hosts.completion import NodeAddresses, complete
 from orchestrator.core.hosts.etcd_tools import Tool, ToolPlace
 from orchestrator.core.inventory.declared import HookPlace, VolumesHook
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.finding import Finding, in_order, overridden
 from orchestrator.core.snapshots.backups import read_facts
 from orchestrator.core.text import count
-from orchestrator.engine.observe import Seen, why_silent
+from orchestrator.engine.observe import Seen
 from orchestrator.errors import UsageError
 
 if TYPE_CHECKING:
@@ -36,9 +37,9 @@ class Checked:
     seen: Seen
     snapshot: SnapshotFacts | None
 
-    def refuse(self, inventory: Inventory) -> None:
-        """Raises OrchestratorError if a run holds a host, a master does not answer, or a check blocks."""
-        refuse_claimed(self.seen)
+    def refuse(self, inventory: Inventory, taken_over: str = "") -> None:
+        """Raises OrchestratorError if another run holds a host, a master does not answer, or a check blocks."""
+        refuse_claimed(self.seen, taken_over)
         self.seen.refuse_silent(inventory)
         refuse_blocked(self.findings)
 
@@ -50,25 +51,25 @@ async def check(
     method: Method | None = None,
     *,
     kept_facts: bytes = b"",
+    nodes: NodeAddresses | None = None,
     all_must_answer: bool = True,
 ) -> Checked:
     """One observe round and every check, for a restore in the distribution's own way if no other is named.
 
-    ``kept_facts`` is the text of the facts stored with the snapshot. Raises OrchestratorError if a master does not
-    answer and ``all_must_answer``; otherwise that is a finding.
+    ``kept_facts`` is the text of the facts stored with the snapshot, ``nodes`` are the snapshot's Nodes. Raises
+    OrchestratorError if a master does not answer and ``all_must_answer``; otherwise that is a finding.
     """
     method = method or Method(known_strategy(cluster, ""))
     if all_must_answer:
         cluster.refuse_silent_masters()
     cluster.reporter.note(f"checking {count(len(cluster.opened), 'host')}")
     seen = await cluster.observe(all_must_answer=all_must_answer)
+    cluster.inventory = complete(cluster.inventory, seen.views, nodes or {})
     findings = check_all(cluster.inventory, snapshot, seen.views, overrides, method)
     if snapshot and (facts := read_facts(kept_facts)):
         changed = changed_since(facts, snapshot, cluster.inventory, seen.views)
         findings = in_order((*findings, *(overridden(finding, overrides) for finding in changed)))
-    findings = in_order(
-        (*findings, *no_answer(cluster.inventory, {name: why_silent(it) for name, it in seen.silent.items()}))
-    )
+    findings = in_order((*findings, *no_answer(cluster.inventory, seen.reasons, seen.slow)))
     if "volumes-policy" not in overrides:  # without a restore no hook runs
         findings += tuple(overridden(finding, overrides) for finding in await _missing_hooks(cluster))
     return Checked(findings, seen, snapshot)
@@ -103,10 +104,10 @@ def known_strategy(cluster: Cluster, name: str) -> StrategyName:
     raise UsageError(f"unknown strategy {name} for {cluster.inventory.distribution} (expected {known})")
 
 
-def method_of(name: StrategyName, brought: ToolFile | None) -> Method:
+def method_of(name: StrategyName, brought: ToolFile | None, takes_over: str = "") -> Method:
     """The options of a restore by that strategy, with the tool that the operator brings."""
     tool = Tool(ToolPlace.HOST, brought.path, brought.version) if brought else None
-    return Method(name, brings_tool=bool(brought), tool=tool)
+    return Method(name, brings_tool=bool(brought), tool=tool, takes_over=takes_over)
 
 
 def without_tool(cluster: Cluster) -> Method:

@@ -2,21 +2,26 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Mapping, Sequence
+import os
+import time
+from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iterable, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field, replace
 
 from orchestrator.adapters.clock import SystemClock
+from orchestrator.adapters.ssh.connection import Patience
 from orchestrator.adapters.ssh.fleet import Fleet
 from orchestrator.adapters.templates import read_templates
 from orchestrator.app.sudo import SudoPasswords
 from orchestrator.app.terminal import stop_on_signals
+from orchestrator.core.hosts.completion import complete
 from orchestrator.core.hosts.distro import Distro
-from orchestrator.core.inventory.inventory import Inventory, Role
+from orchestrator.core.inventory.inventory import Host, Inventory, Role
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.outcome import Command, Failure, Output
 from orchestrator.core.scripts import Scripts
 from orchestrator.core.text import count
+from orchestrator.core.timeouts import HOST_TIMEOUT, LOOK_S, parse_host_timeout
 from orchestrator.core.transfer.relay import Relay
 from orchestrator.distros import DISTROS
 from orchestrator.engine.observe import Seen, observe, refuse_silent
@@ -30,11 +35,12 @@ _NOT_ASKED = Output(None, failure=Failure.UNREACHABLE, detail="not asked, becaus
 @dataclass(slots=True)
 class Cluster:
     """The cluster of one command: its inventory, its open connections, and the scripts for its hosts. ``late`` are
-    masters that a resumed run goes on without for now."""
+    masters that a resumed run goes on without for now. ``began_s`` is when the command began, by the monotonic
+    clock."""
 
     inventory: Inventory
     distro: Distro
-    scripts: Mapping[str, str]
+    scripts: Scripts
     opened: dict[str, Remote | Output]
     clock: SystemClock
     reporter: Reporter
@@ -45,6 +51,7 @@ class Cluster:
     carrier: Callable[[Relay, float], Carrier] | None = None
     late: frozenset[str] = frozenset()
     log_in: Callable[[Sequence[str]], Awaitable[dict[str, Remote | Output]]] | None = None
+    began_s: float = 0.0
 
     @property
     def remotes(self) -> dict[str, Remote]:
@@ -66,17 +73,24 @@ class Cluster:
         return remote if isinstance(remote, Output) else await remote.look(command)
 
     async def observe(self, hosts: Collection[str] | None = None, *, all_must_answer: bool = True) -> Seen:
-        """Look at all hosts, or at these, in one round. Raises UnreachableError or LoginError if a master does not
-        answer and ``all_must_answer``."""
+        """Probe all hosts, or these, in one round, and complete the inventory with what they report.
+
+        Raises UnreachableError or LoginError if a master does not answer and ``all_must_answer``.
+        """
         opened = {name: it for name, it in self.opened.items() if hosts is None or name in hosts}
         seen = await observe(self.inventory, opened, self.distro, self.scripts, self.clock)
         if all_must_answer:
             seen.refuse_silent(self.inventory)
+        self.inventory = complete(self.inventory, seen.views, {})
         return seen
 
     def leave_out(self, names: Collection[str]) -> Cluster:
-        """The same cluster and connections, without these masters."""
+        """The same cluster and connections, without these masters and workers."""
         return replace(self, inventory=self.inventory.leave_out(names))
+
+    def skip(self, workers: Iterable[Host]) -> Cluster:
+        """The same cluster without those of these workers that it still has."""
+        return self.leave_out({host.name for host in workers} & {host.name for host in self.inventory.workers})
 
     def refuse_silent_masters(self) -> None:
         """Raises UnreachableError or LoginError if there is no connection to a master."""
@@ -92,16 +106,17 @@ async def open_cluster(
 
     Raises RefusedError, or UsageError if a late host is not a master.
     """
+    began_s = time.monotonic() - time.process_time()  # until here the process has only computed
     unasked = {inventory.master(name).name: _NOT_ASKED for name in late}
     distro = DISTROS.get(inventory.distribution)
     if distro is None:
         raise RefusedError(f"unknown distribution {inventory.distribution} (expected one of {', '.join(DISTROS)})")
     templates = read_templates()
-    later = {Role.BASTION, Role.WORKER} if workers_later else {Role.BASTION}
+    later = {Role.BASTION, Role.SKIPPED, Role.WORKER} if workers_later else {Role.BASTION, Role.SKIPPED}
     names = [host.name for host in inventory.hosts if host.role not in later and host.name not in unasked]
     stop = Stop()
     with stop_on_signals(stop):
-        async with Fleet(inventory, templates, SudoPasswords(inventory).of) as fleet:
+        async with Fleet(inventory, templates, SudoPasswords(inventory).of, patience=_patience()) as fleet:
             reporter.note(f"connecting to {count(len(names), 'host')}")
             yield Cluster(
                 inventory=inventory,
@@ -117,4 +132,10 @@ async def open_cluster(
                 carrier=fleet.carrier,
                 late=frozenset(unasked),
                 log_in=fleet.open,
+                began_s=began_s,
             )
+
+
+def _patience() -> Patience:
+    """Return the time limits for hosts. Raises UsageError if the variable is not a number of seconds."""
+    return Patience.longer_by(parse_host_timeout(os.environ.get(HOST_TIMEOUT, "")) / LOOK_S)

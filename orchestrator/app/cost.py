@@ -20,12 +20,14 @@ from orchestrator.core.cost.comparison import (
     unseen,
 )
 from orchestrator.core.cost.live_keys import member_to_ask
+from orchestrator.core.hosts.completion import NodeAddresses
 from orchestrator.core.hosts.view import MasterView
 from orchestrator.core.model.cost import Cost, ResourceCost
 from orchestrator.etcd.contents import Contents, ContentsReader
 from orchestrator.etcd.keyindex import KeyIndex
 from orchestrator.etcd.keyspace import Keyspace
 from orchestrator.etcd.members import AnswerError
+from orchestrator.etcd.nodes import NodesReader
 from orchestrator.etcd.snapshot import SnapshotFacts
 
 
@@ -45,16 +47,18 @@ class ReadSnapshot:
     contents: Contents
     index: KeyIndex
     keys: Keyspace
+    nodes: NodeAddresses
 
 
 def read_snapshot(cluster: Cluster, path: Path, overrides: frozenset[str]) -> ReadSnapshot:
     """Read the snapshot file, with progress on the screen. Raises UsageError or SnapshotError."""
     cluster.reporter.note(f"reading {path}")
-    reader, index = ContentsReader(), KeyIndex()
+    reader, index, nodes = ContentsReader(), KeyIndex(), NodesReader()
     with reading(path, cluster.reporter) as progress:
-        found = open_snapshot(path, reader, index, allow_unhashed="unhashed" in overrides, progress=progress)
+        found = open_snapshot(path, reader, index, nodes, allow_unhashed="unhashed" in overrides, progress=progress)
     contents = reader.result()
-    return ReadSnapshot(found.facts.model_copy(update=contents.origin), contents, index, found.keys)
+    addresses = dict.fromkeys(contents.nodes, "") | {node.name: node.address for node in nodes.nodes}
+    return ReadSnapshot(found.facts.model_copy(update=contents.origin), contents, index, found.keys, addresses)
 
 
 async def find_cost(

@@ -90,10 +90,10 @@ class Known:
     is_ours: bool = False
 
 
-async def know_run(cluster: Cluster, run: str | None) -> Known:
+async def know_run(cluster: Cluster, run: str | None, *, resumes: bool = False) -> Known:
     """The run with its plan, without the masters that the cluster or the plan leaves out. Raises OrchestratorError,
     also if the masters tell different plans, if another master does not answer, or if a master to be left out is not
-    lost."""
+    lost. ``resumes``: the command continues the run, so its errors may lead to `resume --late`."""
     state = await find_run(cluster, run)
     told = await state.plans(cluster)
     before = {host.name for plan in told.values() if plan for host in plan.inventory.left_out}
@@ -102,13 +102,14 @@ async def know_run(cluster: Cluster, run: str | None) -> Known:
     if not is_ours:
         refuse_foreign(cluster, plan)
     await refuse_not_lost(cluster, [host.name for host in plan.inventory.left_out if host.name not in before])
-    cluster = cluster.leave_out([host.name for host in plan.inventory.left_out])
+    cluster = cluster.leave_out([host.name for host in plan.inventory.left_out]).skip(plan.inventory.skipped)
     state = replace(state, records=credible(plan, state.records))
     try:
         cluster.refuse_silent_masters()
     except UnreachableError as error:
         silent = {host.name for host in cluster.inventory.stopped} - cluster.remotes.keys()
-        raise with_late_advice(error, plan, silent if allows_late_now(plan, state.records) else ()) from None
+        late = silent | cluster.late if allows_late_now(plan, state.records) else ()
+        raise with_late_advice(error, plan, late, is_resumed=resumes) from None
     return Known(cluster, state, plan, is_ours)
 
 
@@ -220,7 +221,8 @@ def state_of(run: str, facts: dict[str, dict[str, str]], cluster: Cluster) -> Ru
             name: fact["plan_sha256"].split()[0] for name, fact in told.items() if fact.get("plan_sha256", "").strip()
         },
         holds={name: parse_hold(fact["hold"]) for name, fact in facts.items() if "hold" in fact and name in stopped},
-        undone_by=next(iter(open_runs(undone, attempts)), ""),
+        # A master that was replaced since knows neither run, and has no vote.
+        undone_by=next(iter(open_runs(undone, {name: runs for name, runs in attempts.items() if run in runs})), ""),
         events=_events(facts, records, cluster.clock.time()),
     )
 

@@ -13,19 +13,14 @@ from orchestrator.adapters.snapshot_file import open_snapshot
 from orchestrator.adapters.templates import read_templates
 from orchestrator.adapters.yaml import read_yaml
 from orchestrator.app.cluster import Cluster, open_cluster
+from orchestrator.app.live_keys import read_live_nodes
 from orchestrator.app.snapshot_locations import located
 from orchestrator.core.hosts.discovery import (
-    NODE_BYTES,
-    NODES_MAX,
-    PAGE_NODES,
     Members,
     hosts_of,
     members_of,
     never_started,
-    nodes_look,
-    read_nodes,
 )
-from orchestrator.core.hosts.questions import Names
 from orchestrator.core.hosts.view import MasterView, member_key
 from orchestrator.core.inventory.draft import Draft, DraftHost, cluster_name, name_for
 from orchestrator.core.inventory.draft_text import text_of
@@ -34,7 +29,6 @@ from orchestrator.core.inventory.login import Login
 from orchestrator.core.inventory.parser import parse_inventory
 from orchestrator.core.model.outcome import Failure, Output
 from orchestrator.core.snapshots.locations import parse_location
-from orchestrator.core.text import count
 from orchestrator.distros import DISTROS
 from orchestrator.distros.recognition import distribution_of, etcd_is
 from orchestrator.engine.observe import observe, refuse_silent, why_silent
@@ -152,20 +146,11 @@ async def _recognise(cluster: Cluster, seed: Draft) -> tuple[str, MasterView]:
 
 async def _nodes(cluster: Cluster, view: MasterView) -> tuple[tuple[Node, ...], tuple[str, ...]]:
     """All Nodes, and a sentence if they are unknown."""
-    nodes: list[Node] = []
-    after, names = "", Names()
     try:
-        for _ in range(NODES_MAX // PAGE_NODES):
-            page, after = read_nodes(await cluster.look(view.host, nodes_look(view, after)), after)
-            names.keep(repr(page), len(page) * NODE_BYTES)
-            nodes += page
-            if not after:
-                return tuple(nodes), ()
-            cluster.reporter.note(f"read {count(len(nodes), 'Node')}")
-        why = f"it counts more than {NODES_MAX:,}"
+        return await read_live_nodes(cluster, view), ()
     except AnswerError as error:
-        why = str(error)
-    return (), (f"the workers: etcd on {view.host} does not tell its Nodes ({why}); name a backup with --snapshot",)
+        what = f"the workers: etcd on {view.host} does not tell its Nodes ({error}); name a backup with --snapshot"
+        return (), (what,)
 
 
 def write(draft: Draft, path: Path) -> None:

@@ -1,4 +1,4 @@
-"""Reads all live keys from one member, page by page. Changes nothing."""
+"""Reads all live keys, or all Nodes, from one member, page by page. Changes nothing."""
 
 from __future__ import annotations
 
@@ -6,8 +6,11 @@ from collections.abc import Callable
 
 from orchestrator.app.cluster import Cluster
 from orchestrator.core.cost.live_keys import FIRST_KEY, Page, page_look, read_page, refuse_endless
+from orchestrator.core.hosts.discovery import NODE_BYTES, NODES_MAX, PAGE_NODES, nodes_look, read_nodes
+from orchestrator.core.hosts.questions import Names
 from orchestrator.core.hosts.view import MasterView
 from orchestrator.core.text import count
+from orchestrator.etcd.kubernetes import Node
 from orchestrator.etcd.members import AnswerError
 
 _TOLD_EVERY_KEYS = 50_000
@@ -43,3 +46,17 @@ async def _read_page(cluster: Cluster, member: MasterView, first: bytes, revisio
     if output.failure:
         raise AnswerError(output.detail or str(output.failure))
     return read_page(output.stdout)
+
+
+async def read_live_nodes(cluster: Cluster, member: MasterView) -> tuple[Node, ...]:
+    """Read the Nodes that a member has. Raises AnswerError if it does not answer, or lists too many."""
+    nodes: list[Node] = []
+    after, names = "", Names()
+    for _ in range(NODES_MAX // PAGE_NODES):
+        page, after = read_nodes(await cluster.look(member.host, nodes_look(member, after)), after)
+        names.keep(repr(page), len(page) * NODE_BYTES)
+        nodes += page
+        if not after:
+            return tuple(nodes)
+        cluster.reporter.note(f"read {count(len(nodes), 'Node')}")
+    raise AnswerError(f"it counts more than {NODES_MAX:,}")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import hashlib
+from collections.abc import Iterable
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -14,10 +15,12 @@ from orchestrator.app.cost import ReadSnapshot, find_cost, read_snapshot
 from orchestrator.app.identity import laptop, new_run
 from orchestrator.app.located import Located
 from orchestrator.app.plan_header import plan_with_header
-from orchestrator.app.refusals import refuse_blocked, refuse_claimed
+from orchestrator.app.refusals import refuse_blocked
 from orchestrator.app.relay_links import find_relay
+from orchestrator.app.takeover import find_predecessor, refuse_open_run, take_over_from
 from orchestrator.core.checks.bump import bump_amount
 from orchestrator.core.checks.machines import other_machines
+from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.cost import ResourceCost
 from orchestrator.core.model.plan import Plan, StrategyName, ToolFile
 from orchestrator.core.plans.manual import token_of
@@ -47,22 +50,41 @@ async def make_plan(
     strategy: str = "",
     tool: Path | None = None,
     every_name: bool = False,
+    take_over: str = "",
 ) -> Planned:
-    """The plan of a restore. Raises OrchestratorError if no plan can be made."""
+    """The plan of a restore, which may take over from another run. Raises OrchestratorError if none can be made."""
     name = known_strategy(cluster, strategy)
     brought = tool_file(tool) if tool else None
     read = read_snapshot(cluster, source.path, overrides)
-    checked = await check(cluster, read.facts, overrides, method_of(name, brought), kept_facts=source.facts)
-    refuse_claimed(checked.seen)
-    refuse_blocked(checked.findings, source.address)
+    predecessor = await find_predecessor(cluster, take_over) if take_over else None
+    method = method_of(name, brought, take_over)
+    checked = await check(cluster, read.facts, overrides, method, kept_facts=source.facts, nodes=read.nodes)
+    await refuse_open_run(cluster, checked.seen, take_over)
+    options = check_options(cluster.inventory, source.address, overrides, take_over)
+    refuse_blocked(checked.findings, options, method_options(name if strategy else "", brought))
     # A left-out master may answer, too: the cost does not count it.
     masters = {host.name: checked.seen.views[host.name] for host in cluster.inventory.masters}
     relay, costing = await asyncio.gather(
         find_relay(cluster, masters), find_cost(cluster, read, masters, every_name=every_name)
     )
     plan = _plan_restore(cluster, source, read, checked, name, brought, relay)
+    if predecessor:
+        plan = take_over_from(predecessor, plan, cluster, checked.seen.views)
     given = {"overrides": tuple(sorted(overrides)), "inventory_path": str(inventory_path), "cost": costing.cost}
     return Planned(plan.model_copy(update=given), costing.rows)
+
+
+def check_options(inventory: Inventory, snapshot: str, overrides: Iterable[str], take_over: str) -> list[str]:
+    """The options with which `check`, `plan` and `restore` mean the same snapshot and hosts."""
+    options = ["--snapshot", snapshot, *(word for name in sorted(overrides) for word in ("--override", name))]
+    options += [word for host in (*inventory.left_out, *inventory.skipped) for word in ("--without", host.name)]
+    options += [word for name in inventory.gone for word in ("--gone", name)]
+    return [*options, "--take-over", take_over] if take_over else options
+
+
+def method_options(strategy: str, tool: ToolFile | None) -> list[str]:
+    """The options with which `plan` and `restore` use the same strategy and tool."""
+    return [*(("--strategy", "manual") if strategy == "manual" else ()), *(("--etcdutl", tool.path) if tool else ())]
 
 
 def _plan_restore(

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 
 from orchestrator.core.checks import blockers
 from orchestrator.core.model.finding import Finding
@@ -10,25 +10,28 @@ from orchestrator.engine.observe import Seen
 from orchestrator.errors import LockedError, RefusedError, ours
 
 
-def refuse_claimed(seen: Seen) -> None:
-    """Raises LockedError if a run holds a host: only one run at a time is allowed."""
+def refuse_claimed(seen: Seen, taken_over: str = "") -> None:
+    """Raises LockedError if a run holds a host, except the run ``taken_over``: only one run at a time is allowed."""
     for name, view in seen.views.items():
-        if claim := view.markers.claim:
+        if (claim := view.markers.claim) and claim.run != taken_over:
             raise LockedError(
                 f"{name} is held by run {claim.run} of {claim.laptop} since {claim.taken_at_utc}",
                 ours("status", claim.run),
             )
 
 
-def refuse_blocked(findings: Iterable[Finding], snapshot: str = "") -> None:
-    """Raises RefusedError if a check blocks. ``snapshot`` is the address of the checked snapshot, if any."""
-    options = ("--snapshot", snapshot) if snapshot else ()
+def refuse_blocked(findings: Iterable[Finding], options: Sequence[str] = (), plan_options: Sequence[str] = ()) -> None:
+    """Raises RefusedError if a check blocks.
+
+    ``options`` name the checked snapshot and hosts, for the next command; ``plan_options`` are those that only `plan`
+    takes.
+    """
     if stopping := blockers(tuple(findings)):
         first = stopping[0]
         where = f"{first.host}: " if first.host else ""
         more = f" (and {len(stopping) - 1} more)" if len(stopping) > 1 else ""
         remedy = f"; {first.remedy}" if first.remedy else ""
         following = ours("check", *options)
-        if snapshot and [it.name for it in stopping] == ["quorum-healthy"]:  # the operator may mean it
-            following = ours("plan", *options, "--override", "quorum-healthy")
+        if options and [it.name for it in stopping] == ["quorum-healthy"]:  # the operator may mean it
+            following = ours("plan", *options, *plan_options, "--override", "quorum-healthy")
         raise RefusedError(f"{first.name}: {where}{first.what}{remedy}{more}", following)

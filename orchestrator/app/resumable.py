@@ -1,17 +1,42 @@
-"""Refusals before a run goes on: it was undone, a master has lost its markers, or too few masters are left."""
+"""Prepares `resume`, and refuses it if the run was undone, a master has lost its markers, or too few are left."""
 
 from __future__ import annotations
 
 from collections.abc import Collection
 
-from orchestrator.app.history import RunState
+from orchestrator.app.cluster import Cluster
+from orchestrator.app.history import Known, RunState, know_run
+from orchestrator.app.takeover import await_silence
+from orchestrator.app.workers import with_current_workers
 from orchestrator.core.model.plan import Plan
-from orchestrator.core.model.step_name import PhaseName, phase_of
+from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.plans.leave_out import refuse_minority
-from orchestrator.core.runs.late import allows_late_now, may_go_on_without
-from orchestrator.core.runs.status import forgotten
+from orchestrator.core.runs.late import late_masters, why_not_late
+from orchestrator.core.runs.phases import open_phase
+from orchestrator.core.runs.status import blank_masters, forgotten, is_released
+from orchestrator.core.runs.way_out import way_out
 from orchestrator.core.text import listed
 from orchestrator.errors import HaltedError, LockedError, RefusedError, ours
+
+
+async def prepare_resume(cluster: Cluster, run: str | None) -> tuple[Known, Plan]:
+    """Return the run once nobody holds it, and the plan for this attempt. Raises OrchestratorError."""
+    known = await await_silence(cluster, await know_run(cluster, run, resumes=True))
+    state, late = known.state, known.cluster.late
+    refuse_undone(state)
+    if ended_before_replacement(known.plan, state):
+        return known, known.plan
+    refuse_forgetful(known.plan, state, late)
+    refuse_too_few(known.plan, state)
+    refuse_too_early(known.plan, state, late)
+    return known, await with_current_workers(known.cluster, known.plan)
+
+
+def ended_before_replacement(plan: Plan, state: RunState) -> bool:
+    """Return whether the run is complete, and masters that have never seen it have since replaced some of its own."""
+    blank = blank_masters(plan, state.records)
+    is_new = bool(blank) and state.attempts.keys().isdisjoint(blank)
+    return is_new and is_released(plan, state.records) and not late_masters(plan, state.records)
 
 
 def refuse_undone(state: RunState) -> None:
@@ -26,33 +51,33 @@ def refuse_undone(state: RunState) -> None:
 def refuse_forgetful(plan: Plan, state: RunState, late: Collection[str]) -> None:
     """Raises HaltedError if a master has lost its markers of earlier phases: its data may be of any origin."""
     if found := forgotten(plan, state.records, late):
-        following = "resume" if plan.undoes else _way_back(state)
         state_folder = plan.inventory.host(next(iter(found))).paths.state
         raise HaltedError(
             "; ".join(f"{host}: {what}" for host, what in found.items())
-            + f"; put its {state_folder} back and resume, or undo the run",
-            ours(following, plan.run),
+            + f"; put its {state_folder} back and resume, or give the run up",
+            way_out(plan, _phase(plan, state), avoid=found),
         )
 
 
 def refuse_too_few(plan: Plan, state: RunState) -> None:
     """Raises RefusedError if the masters that are left cannot finish this restore."""
     if plan.kind == "restore":
-        refuse_minority(plan, _way_back(state))
+        refuse_minority(plan, way_out(plan, _phase(plan, state), avoid=_lost(plan)))
 
 
 def refuse_too_early(plan: Plan, state: RunState, late: Collection[str]) -> None:
     """Raises RefusedError if the run cannot go on without these masters for now."""
-    if late and not (may_go_on_without(plan, late) and allows_late_now(plan, state.records)):
+    if late and (why := why_not_late(plan, state.records, late)):
         raise RefusedError(
-            f"run {state.run} cannot go on without {listed(sorted(late))} for now: that needs a manual restore and a "
-            "quorum of other masters, and may be possible only from phase start on; "
-            "for a master that is lost for good, use --without",
-            ours("status", state.run),
+            f"run {state.run} cannot go on without {listed(sorted(late))} for now: {why}; "
+            "resume when all masters answer; for a master that is lost for good, use --without",
+            ours("resume", state.run),
         )
 
 
-def _way_back(state: RunState) -> str:
-    """The command that undoes a restore in that state."""
-    started = any(phase_of(record.step) is PhaseName.START for it in state.records.values() for record in it)
-    return "rollback" if started else "abort"
+def _phase(plan: Plan, state: RunState) -> PhaseName:
+    return plan.phases[open_phase(plan, [record for records in state.records.values() for record in records])].name
+
+
+def _lost(plan: Plan) -> tuple[str, ...]:
+    return tuple(host.name for host in plan.inventory.left_out)

@@ -14,22 +14,23 @@ from orchestrator import __version__
 from orchestrator.adapters.journal import FileJournal, read_journal
 from orchestrator.adapters.source import BytesSource
 from orchestrator.app.cluster import Cluster
+from orchestrator.app.down import down_before
 from orchestrator.app.evidence import find_evidence
-from orchestrator.app.history import know_run
 from orchestrator.app.hooks import here
 from orchestrator.app.identity import laptop, new_attempt, open_journal
 from orchestrator.app.notify import notify
 from orchestrator.app.push_sources import Sources
 from orchestrator.app.reports import write_after
-from orchestrator.app.resumable import refuse_forgetful, refuse_too_early, refuse_too_few, refuse_undone
+from orchestrator.app.resumable import ended_before_replacement, prepare_resume
 from orchestrator.app.served import api_error, ask_api_servers, ask_for_old_pods, old_pods_error
-from orchestrator.app.takeover import await_silence
 from orchestrator.app.terminal import ask
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.plan import Pause, Plan
+from orchestrator.core.plans.current_workers import disrupts_more
 from orchestrator.core.proof.evidence import Evidence
 from orchestrator.core.proof.served import Served, judge_served
 from orchestrator.core.report.run_report import End
+from orchestrator.core.runs.down import Component, still_down
 from orchestrator.core.runs.result import Result
 from orchestrator.core.runs.timeline import Event, all_attempts, outage
 from orchestrator.core.text import rate_of
@@ -37,14 +38,15 @@ from orchestrator.core.timeouts import FAREWELL_S, SERVED_WAIT_S
 from orchestrator.engine.coordinator import Coordinator
 from orchestrator.engine.hooks import Hooks
 from orchestrator.engine.transfer import Transfers
-from orchestrator.errors import OrchestratorError, again
+from orchestrator.errors import InterruptedRunError, LockedError, OrchestratorError, again, ours
 from orchestrator.etcd.frozen import canonical_json
 
 
 @dataclass(frozen=True, slots=True)
 class CompletedRun:
     """A completed run. ``error`` is set if it is still open because workers did not become Ready, or if the API servers
-    are not proven. ``total_s`` ends with the run; ``evidence`` and ``served`` were read after it."""
+    are not proven. ``total_s`` is the time of the whole command, with the verification that gives ``evidence`` and
+    ``served``."""
 
     plan: Plan
     result: Result
@@ -55,11 +57,18 @@ class CompletedRun:
     report: Path | None = None
 
 
+class _LeftAtOnceError(InterruptedRunError):
+    """A second signal, or a closed terminal, has ended the attempt without waiting for its steps."""
+
+
 async def run_plan(cluster: Cluster, plan: Plan, **options: Unpack[Options]) -> CompletedRun:
     """Carry out one attempt at a plan, and write its report. Raises OrchestratorError; its next step continues the
     run."""
     try:
         ended = await _run_attempt(cluster, plan, **options)
+    except _LeftAtOnceError:  # nothing waits for a notification
+        write_after(plan, cluster.clock)
+        raise
     except (OrchestratorError, asyncio.CancelledError) as error:
         path = write_after(plan, cluster.clock)
         if isinstance(error, OrchestratorError):
@@ -75,13 +84,15 @@ async def run_plan(cluster: Cluster, plan: Plan, **options: Unpack[Options]) -> 
 
 class Options(TypedDict, total=False):
     """The options of an attempt. ``limit`` is the most bytes per second that leave the laptop (`--limit-rate`).
-    ``past`` is what the hosts tell of earlier attempts."""
+    ``past`` is what the hosts tell of earlier attempts. ``stored`` is the plan as the hosts have it, if this attempt's
+    differs."""
 
     attempt: int
     snapshot: Path | None
     answers: frozenset[str]
     limit: str
     past: Sequence[Event]
+    stored: Plan
 
 
 async def _run_attempt(
@@ -93,11 +104,11 @@ async def _run_attempt(
     answers: frozenset[str] = frozenset(),
     limit: str = "",
     past: Sequence[Event] = (),
+    stored: Plan | None = None,
 ) -> CompletedRun:
     bytes_per_s = rate_of(limit)
-    began = cluster.clock.monotonic()
     name = new_attempt(attempt)
-    journal = _begin_journal(cluster, plan, name)
+    journal = _begin_journal(cluster, stored or plan, name)
     sources = Sources(cluster, plan, snapshot, is_first=attempt == 1)
     transfers = _transfers(cluster, plan, name, bytes_per_s)
     coordinator = Coordinator(
@@ -107,7 +118,7 @@ async def _run_attempt(
         clock=cluster.clock,
         journal=journal,
         reporter=cluster.reporter,
-        plan_source=BytesSource(canonical_json(plan).encode()),
+        plan_source=BytesSource(canonical_json(stored or plan).encode()),
         open_source=sources.open,
         ask=lambda pause: _ask(cluster, pause, answers),
         hooks=Hooks(plan, name, cluster.remotes, cluster.clock, here(journal.folder, name, cluster.clock), answers),
@@ -117,7 +128,7 @@ async def _run_attempt(
     )
     _count_earlier_outage(coordinator, all_attempts(read_journal(journal.folder), past))
     try:
-        return await _attempt(cluster, coordinator, journal, began)
+        return await _attempt(cluster, coordinator, journal)
     finally:
         if transfers:
             await transfers.close()
@@ -158,42 +169,61 @@ def _begin_journal(cluster: Cluster, plan: Plan, attempt: str) -> FileJournal:
     return journal
 
 
-async def _attempt(cluster: Cluster, coordinator: Coordinator, journal: FileJournal, began: float) -> CompletedRun:
-    plan = coordinator.plan
+async def _attempt(cluster: Cluster, coordinator: Coordinator, journal: FileJournal) -> CompletedRun:
     try:
-        result = await coordinator.run()
+        result = await coordinate(cluster, coordinator)
+    except _LeftAtOnceError:
+        raise
     except OrchestratorError as error:
-        await _say_goodbye(cluster, plan, coordinator.attempt)
+        await _say_goodbye(cluster, coordinator.plan, coordinator.attempt)
         _end_journal(journal, error=error.message, exit_code=error.exit_code)
         if coordinator.result.failed_workers and coordinator.result.proof:
-            return await _with_evidence(cluster, coordinator, journal, began, error)
+            return await _with_evidence(cluster, coordinator, journal, error)
         raise
     _end_journal(journal, exit_code=0, proof=result.proof, outage_s=result.outage_s)
-    return await _with_evidence(cluster, coordinator, journal, began)
+    return await _with_evidence(cluster, coordinator, journal)
+
+
+async def coordinate(cluster: Cluster, coordinator: Coordinator) -> Result:
+    """Run the coordinator. However it ends, its result or its error says what is still down."""
+    plan, before = coordinator.plan, await down_before(cluster, coordinator.plan)
+    before = {**before, **dict.fromkeys(cluster.late, (Component.UNKNOWN,))}
+    try:
+        try:
+            await coordinator.run()
+        except asyncio.CancelledError:
+            if not cluster.stop.signal_number:
+                raise
+            text = "aborted; steps already running on hosts will finish on their own"
+            raise _LeftAtOnceError(text, ours("resume"), signal_number=cluster.stop.signal_number) from None
+    except OrchestratorError as error:
+        if coordinator.records and not isinstance(error, LockedError):  # otherwise only the hosts know
+            error.down = coordinator.result.down = still_down(plan, coordinator.records, before)
+        raise
+    coordinator.result.down = still_down(plan, coordinator.records, before)
+    return coordinator.result
 
 
 async def _with_evidence(
-    cluster: Cluster,
-    coordinator: Coordinator,
-    journal: FileJournal,
-    began: float,
-    error: OrchestratorError | None = None,
+    cluster: Cluster, coordinator: Coordinator, journal: FileJournal, error: OrchestratorError | None = None
 ) -> CompletedRun:
     """Add what the API servers serve and what etcd holds. The run has ended and is in the journal: nothing found here
     changes its end."""
-    total_s = cluster.clock.monotonic() - began
     plan, proof = coordinator.plan, coordinator.result.proof
-    answers = await ask_api_servers(cluster, plan, proof, 0 if error else SERVED_WAIT_S)
+    # The error names the workers that have failed; their Nodes must not hide what else is wrong.
+    unready = [host.name for host in plan.inventory.workers if host.name in coordinator.result.failed_workers]
+    judged = plan.model_copy(update={"inventory": plan.inventory.leave_out(unready)})
+    answers = await ask_api_servers(cluster, judged, proof, SERVED_WAIT_S)
     evidence, old_pods = await asyncio.gather(  # after the API servers: it counts what was written meanwhile
         find_evidence(cluster, plan, proof), ask_for_old_pods(cluster, plan)
     )
-    served = judge_served(plan, answers, proof, evidence) if answers else None
+    served = judge_served(judged, answers, proof, evidence) if answers else None
     if served and served.failures:
         with contextlib.suppress(OSError):
             journal.write("api-unproven", failures=[str(failure) for failure in served.failures])
     coordinator.result.old_pods = old_pods
     error = error or api_error(served) or old_pods_error(old_pods)
-    return CompletedRun(plan, coordinator.result, total_s, evidence, served, error)
+    return CompletedRun(plan, coordinator.result, cluster.clock.monotonic() - cluster.began_s, evidence, served, error)
 
 
 def _end_journal(journal: FileJournal, **fields: object) -> None:
@@ -234,23 +264,23 @@ async def resume(
 ) -> CompletedRun:
     """Continue the run that the hosts have. Raises LockedError if its holder is still alive.
 
-    ``confirm`` is called with a plan that this laptop has never carried out: only the masters vouch for it.
+    ``confirm`` is called with a plan that this laptop has never carried out: only the masters vouch for it. It is also
+    called if the corrected inventory disrupts more workers than the plan did.
     """
-    known = await await_silence(cluster, await know_run(cluster, run))
+    known, plan = await prepare_resume(cluster, run)
     state = known.state
-    refuse_undone(state)
-    refuse_forgetful(known.plan, state, known.cluster.late)
-    refuse_too_few(known.plan, state)
-    refuse_too_early(known.plan, state, known.cluster.late)
-    if not known.is_ours:
-        await confirm(known.plan)
-    attempt = state.newest_attempt + 1
+    if ended_before_replacement(plan, state):
+        cluster.reporter.note(f"run {plan.run} is complete: there is nothing to resume")
+        return CompletedRun(known.plan, Result(), cluster.clock.monotonic() - cluster.began_s)
+    if not known.is_ours or disrupts_more(known.plan.inventory, plan.inventory):
+        await confirm(plan)
     return await run_plan(
         known.cluster,
-        known.plan,
-        attempt=attempt,
+        plan,
+        attempt=state.newest_attempt + 1,
         snapshot=snapshot,
         answers=answers,
         limit=limit,
         past=state.events,
+        stored=known.plan,
     )

@@ -9,6 +9,7 @@ from orchestrator.adapters.templates import read_templates
 from orchestrator.app.checking import check, method_of
 from orchestrator.app.cluster import Cluster
 from orchestrator.app.refusals import refuse_blocked, refuse_claimed
+from orchestrator.app.takeover import find_predecessor
 from orchestrator.core.checks.bump import why_stale
 from orchestrator.core.model.plan import MasterFacts, Plan
 from orchestrator.core.plans.summary import facts_of
@@ -18,12 +19,14 @@ from orchestrator.etcd.frozen import canonical_json
 
 async def refuse_stale(cluster: Cluster, plan: Plan) -> None:
     """Raises NotConfirmedError if a fact that a saved plan depends on has changed, RefusedError if a check blocks."""
-    method = method_of(plan.strategy, plan.tool)
+    method = method_of(plan.strategy, plan.tool, plan.undoes)
+    if plan.undoes:
+        await find_predecessor(cluster, plan.undoes)
     checked = await check(cluster, plan.snapshot, frozenset(plan.overrides), method)
     for name, view in checked.seen.views.items():
         if plan.run in view.markers.attempts:
             raise NotConfirmedError(f"plan already used: run {plan.run} exists on {name}", ours("status", plan.run))
-    refuse_claimed(checked.seen)
+    refuse_claimed(checked.seen, plan.undoes)
     refuse_blocked(checked.findings)
     changed = _changes(cluster, plan, facts_of(cluster.inventory, checked.seen.views))
     if why := why_stale(plan.bump, plan.inventory, checked.seen.views, method):
@@ -51,9 +54,11 @@ def _changes(cluster: Cluster, plan: Plan, now: tuple[MasterFacts, ...]) -> list
 
 
 def _reach(plan: Plan) -> str:
-    """The inventory without paths on the laptop: keys and ssh files are elsewhere on another laptop."""
+    """The inventory without what may differ: paths on the laptop, and what the hosts report (Node, kubeconfig)."""
+    varying = {"key": None, "known_hosts": (), "config": None, "node": ""}
     hosts = tuple(
-        host.model_copy(update={"key": None, "known_hosts": (), "config": None}) for host in plan.inventory.hosts
+        host.model_copy(update={**varying, "paths": host.paths.model_copy(update={"kubeconfig": ""})})
+        for host in plan.inventory.hosts
     )
     return canonical_json(plan.inventory.model_copy(update={"hosts": hosts}))
 

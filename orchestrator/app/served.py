@@ -15,6 +15,9 @@ from orchestrator.core.text import count, few
 from orchestrator.core.timeouts import SERVED_POLL_S
 from orchestrator.errors import HaltedError, UnprovenError
 
+VERIFY = "verify"
+"""The name under which progress is shown. It is not a phase of the plan: the run is complete before it."""
+
 
 async def ask_api_servers(
     cluster: Cluster, plan: Plan, proof: Mapping[str, str], wait_s: float
@@ -24,21 +27,33 @@ async def ask_api_servers(
     looks = {host: look for host, look in api_looks(plan).items() if host in cluster.opened}
     if not looks:
         return ()
-    cluster.reporter.note("etcd is proven; asking the API servers what they serve")
+    cluster.reporter.phase(VERIFY, "etcd is proven; asking the API servers what they serve", tuple(looks))
     deadline = cluster.clock.monotonic() + wait_s
     answers = await _ask_all(cluster, looks)
-    while judge_alive(plan, answers, proof) and cluster.clock.monotonic() < deadline and not cluster.stop.requested:
+    while failures := judge_alive(plan, answers, proof):
+        if cluster.clock.monotonic() >= deadline or cluster.stop.requested:
+            break
+        cluster.reporter.waiting(VERIFY, {failure.host or "cluster": failure.what for failure in failures})
         await cluster.clock.sleep(SERVED_POLL_S)
         if not judge_servers(plan, answers):  # only controllers are missing, and a watch waits 10 s for the kubelets
-            later = await _ask_all(cluster, {host: without_watch(look) for host, look in looks.items()})
+            later = await _ask_all(cluster, {host: without_watch(look) for host, look in looks.items()}, shown=False)
             answers = tuple(map(ApiAnswers.with_renewals_of, later, answers))
         if judge_servers(plan, answers):  # not `else`: only a round with a watch may blame a server or a Node
             answers = await _ask_all(cluster, looks)
     return answers
 
 
-async def _ask_all(cluster: Cluster, looks: Mapping[str, Script]) -> tuple[ApiAnswers, ...]:
-    return tuple(await asyncio.gather(*(_ask(cluster, host, look) for host, look in looks.items())))
+async def _ask_all(cluster: Cluster, looks: Mapping[str, Script], *, shown: bool = True) -> tuple[ApiAnswers, ...]:
+    ask = _ask_with_progress if shown else _ask
+    return tuple(await asyncio.gather(*(ask(cluster, host, look) for host, look in looks.items())))
+
+
+async def _ask_with_progress(cluster: Cluster, host: str, look: Script) -> ApiAnswers:
+    step = f"{VERIFY}.api/{host}"
+    cluster.reporter.step(host, step, "acting", "count the objects, and watch until every kubelet renews its lease")
+    answers = await _ask(cluster, host, look)
+    cluster.reporter.step(host, step, "done")
+    return answers
 
 
 async def _ask(cluster: Cluster, host: str, look: Script) -> ApiAnswers:

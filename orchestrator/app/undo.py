@@ -3,28 +3,33 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import Literal
 
 from orchestrator.app.cluster import Cluster
-from orchestrator.app.history import Known, find_run, know_run, past_runs
+from orchestrator.app.down import down_in_run
+from orchestrator.app.history import Known, find_run, know_run, open_run
 from orchestrator.app.identity import laptop, new_attempt, new_run
+from orchestrator.app.leftovers import find_leftovers
+from orchestrator.app.past import look_back
 from orchestrator.app.plan_header import plan_with_header
 from orchestrator.app.put_back import plan_undo_put_back
 from orchestrator.app.refusals import refuse_blocked
 from orchestrator.app.running import CompletedRun, run_plan
 from orchestrator.app.takeover import await_silence
-from orchestrator.core.hosts.facts import parse_facts
+from orchestrator.core.hosts.completion import as_planned
 from orchestrator.core.hosts.view import MasterView
-from orchestrator.core.model.call import Script
+from orchestrator.core.model.finding import Finding, overridden
 from orchestrator.core.model.plan import Phase, Plan
 from orchestrator.core.plans.leave_out import fit_quorum
-from orchestrator.core.plans.master import Master, masters_of
 from orchestrator.core.plans.undo import abort, finish, rollback, unlock
-from orchestrator.core.plans.undo.target import Left, Undone, lost_by_undo, seconds, with_member_paths
+from orchestrator.core.plans.undo.finish import NothingLeftError
+from orchestrator.core.plans.undo.target import Undone, lost_by_undo, seconds, with_member_paths
+from orchestrator.core.runs.past import PastRun, finished_with
 from orchestrator.core.runs.status import is_released
-from orchestrator.core.text import count, whole_number
+from orchestrator.core.text import count
 from orchestrator.core.timeouts import SETTLE_WAIT_S
 from orchestrator.errors import LockedError, NotConfirmedError, RefusedError, UnreachableError, UsageError, again, ours
 
@@ -43,35 +48,93 @@ _FITS: dict[Kind, tuple[str, ...]] = {"abort": _RESTORES, "rollback": _RESTORES,
 
 @dataclass(frozen=True, slots=True)
 class Undoing:
-    """An undo to confirm: its plan, and the state of the run when the plan was made."""
+    """An undo to confirm: its plan, and the state of the run when the plan was made. ``others`` are the runs whose
+    files a finish deletes, too."""
 
     plan: Plan
     kind: Kind
     known: Known
     views: Mapping[str, MasterView]
+    others: tuple[str, ...] = ()
 
 
-async def plan_undo(cluster: Cluster, kind: Kind, run: str | None) -> Undoing:
+async def plan_undo(cluster: Cluster, kind: Kind, run: str | None, overrides: frozenset[str] = frozenset()) -> Undoing:
     """The plan of an undo; changes nothing. Raises OrchestratorError if it is not possible.
 
     Without ``run``, it undoes the run that holds the masters; a rollback or finish falls back to the newest that fits.
     """
-    known = await await_silence(cluster, await _find(cluster, kind, run))
+    runs = await look_back(cluster) if kind in ("rollback", "finish") else ()
+    if kind in ("abort", "unlock") or run or await open_run(cluster, None):
+        return await _plan_undo(cluster, kind, _last_undo(run, runs) if kind == "finish" else run, runs, overrides)
+    fitting = [past for past in runs if past.plan.kind in _FITS[kind] and not past.undone_by]
+    if kind == "rollback" and fitting:
+        return await _plan_undo(cluster, kind, fitting[0].plan.run, runs, overrides)
+    for past in fitting:
+        if not past.finished_by:
+            with suppress(NothingLeftError):
+                return await _plan_undo(cluster, kind, past.plan.run, runs, overrides, sweeps=True)
+    if fitting:
+        raise NothingLeftError(f"run {fitting[0].plan.run} has nothing left to delete", ours("runs"))
+    cluster.refuse_silent_masters()
+    raise UsageError(f"no run on any host to {kind}", ours("runs"))
+
+
+def _last_undo(run: str | None, runs: Sequence[PastRun]) -> str | None:
+    """Follow a run to the last one that has undone it or taken it over: its finish deletes the files of all."""
+    for past in reversed(runs):  # the oldest first, and an undo is younger than its run
+        if past.plan.run == run and past.undone_by:
+            run = past.undone_by
+    return run
+
+
+async def _plan_undo(
+    cluster: Cluster,
+    kind: Kind,
+    run: str | None,
+    runs: Sequence[PastRun],
+    overrides: frozenset[str],
+    *,
+    sweeps: bool = False,
+) -> Undoing:
+    known = await await_silence(cluster, await know_run(cluster, run))
+    undone = known.plan
+    _refuse_misfit(kind, known)
+    views = await _look(known.cluster, undone.kind)
+    known.cluster.inventory = as_planned(known.cluster.inventory, undone.inventory, views)
+    if kind != "unlock":  # two rival runs may each hold some masters: either can be unlocked
+        _refuse_others(known, views)
+    past = next((past for past in runs if past.plan.run == undone.run), None)
+    others = finished_with(past, runs, sweeps=sweeps) if past and kind == "finish" else ()
+    plan = await _make(kind, known, views, new_run(cluster.clock), others)
+    if kind == "rollback" and undone.kind == "restore":
+        findings = rollback.check_rollback(undone, past.superseded_by if past else ())
+        plan = _checked(plan, tuple(overridden(finding, overrides) for finding in findings), known)
+    return Undoing(plan, kind, known, views, others)
+
+
+def _refuse_misfit(kind: Kind, known: Known) -> None:
+    """Raises RefusedError if the run is of another kind than this undo needs, or is undone already."""
     state, undone = known.state, known.plan
     if undone.kind not in _FITS.get(kind, (undone.kind,)):
         raise RefusedError(
-            f"run {undone.run} is not a restore but a run of {undone.kind}: resume it, or unlock its hosts",
-            ours("resume", undone.run),
+            f"run {undone.run} is not a restore but a run of {undone.kind}; `status` shows the ways to go on",
+            ours("status", undone.run),
         )
     if state.undone_by and kind != "unlock":
         raise RefusedError(
             f"run {undone.run} is already undone, by run {state.undone_by}",
             ours("status", state.undone_by),
         )
-    views = await _look(known.cluster, undone.kind)
-    if kind != "unlock":  # two rival runs may each hold some masters: either can be unlocked
-        _refuse_others(known, views)
-    return Undoing(await _make(kind, known, views, new_run(cluster.clock)), kind, known, views)
+
+
+def _checked(plan: Plan, findings: tuple[Finding, ...], known: Known) -> Plan:
+    """Return the plan with these findings. Raises RefusedError if one blocks."""
+    try:
+        refuse_blocked(findings)
+    except RefusedError as error:  # `check` knows nothing of a rollback
+        error.next_step = ours("status", known.plan.run) if known.state.claims else ours("runs")
+        raise
+    return plan.model_copy(update={"findings": findings, "overrides": tuple(finding.name for finding in findings)})
 
 
 async def carry_out(undoing: Undoing, *, answers: frozenset[str] = frozenset()) -> CompletedRun:
@@ -85,10 +148,10 @@ async def fenced(undoing: Undoing) -> Plan:
     await _fence(undoing)
     known, run = undoing.known, undoing.known.plan.run
     moved = replace(known, state=await find_run(known.cluster, run))
-    again = await _make(undoing.kind, moved, undoing.views, undoing.plan.run)
+    again = await _make(undoing.kind, moved, undoing.views, undoing.plan.run, undoing.others)
     if again.phases != undoing.plan.phases:
         raise NotConfirmedError(f"run {run} has changed since its plan was shown", ours(undoing.kind, run))
-    return again
+    return again.model_copy(update={"findings": undoing.plan.findings, "overrides": undoing.plan.overrides})
 
 
 async def _look(cluster: Cluster, kind: str) -> dict[str, MasterView]:
@@ -98,20 +161,6 @@ async def _look(cluster: Cluster, kind: str) -> dict[str, MasterView]:
         return seen.views
     refuse_blocked(fault for host in cluster.inventory.masters for fault in seen.views[host.name].faults)
     return seen.views
-
-
-async def _find(cluster: Cluster, kind: Kind, run: str | None) -> Known:
-    """Find the run and its plan. Raises UsageError if there is none."""
-    try:
-        return await know_run(cluster, run)
-    except UsageError:
-        if run or kind not in ("rollback", "finish"):
-            raise
-    for name in await past_runs(cluster):
-        state = await find_run(cluster, name)
-        if state.plan_hosts and not state.undone_by and (await state.plan(cluster)).kind in _FITS[kind]:
-            return await know_run(cluster, name)
-    raise UsageError(f"no run on any host to {kind}", ours("runs"))
 
 
 def _refuse_others(known: Known, views: Mapping[str, MasterView]) -> None:
@@ -125,7 +174,7 @@ def _refuse_others(known: Known, views: Mapping[str, MasterView]) -> None:
             )
 
 
-async def _make(kind: Kind, known: Known, views: Mapping[str, MasterView], run: str) -> Plan:
+async def _make(kind: Kind, known: Known, views: Mapping[str, MasterView], run: str, others: Sequence[str]) -> Plan:
     cluster, state, plan = known.cluster, known.state, known.plan
     if plan.kind == "put-back":
         if kind == "finish" and not is_released(plan, state.records):
@@ -141,9 +190,11 @@ async def _make(kind: Kind, known: Known, views: Mapping[str, MasterView], run: 
         run=run,
         laptop=laptop(),
         records=state.records,
-        left=await _left(cluster, plan, views),
+        left=await find_leftovers(cluster, plan.run, views),
         claims=state.claims,
         holds=state.holds,
+        others={other: await find_leftovers(cluster, other, views) for other in others},
+        down=await down_in_run(cluster, state, plan) if plan.undoes else {},
     )
     phases = fit_quorum(kind, cluster.inventory, _PLANNERS[kind](undone))
     return plan_with_header(
@@ -156,6 +207,7 @@ async def _make(kind: Kind, known: Known, views: Mapping[str, MasterView], run: 
         undoes=plan.run,
         lost=lost_by_undo(kind, undone),
         volumes=plan.volumes,
+        snapshot_path="" if plan.had_quorum or kind != "abort" else plan.snapshot_path,
     )
 
 
@@ -169,42 +221,6 @@ def _refuse_moved(plan: Plan, views: Mapping[str, MasterView]) -> None:
                 f"{etcd.data if etcd else 'not a master'}; restore the inventory and manifest of that run",
                 again(),
             )
-
-
-async def _left(cluster: Cluster, plan: Plan, views: Mapping[str, MasterView]) -> dict[str, Left]:
-    """What the run, and the run that it has undone, have left on each master."""
-    runs = [run for run in (plan.run, plan.undoes) if run]
-    found = await asyncio.gather(
-        *(_left_on(cluster, master) for run in runs for master in masters_of(cluster.inventory, views, run))
-    )
-    left: dict[str, Left] = {}
-    for host, here in found:
-        first = left.get(host)
-        left[host] = replace(first, paths=(*first.paths, *here.paths)) if first else here
-    return left
-
-
-FACTS = {"observe/leftovers.sh": "kept made missing released"}
-
-
-async def _left_on(cluster: Cluster, master: Master) -> tuple[str, Left]:
-    """What they have left on one master. Raises UnreachableError."""
-    wal = (master.kept_wal, master.staged_wal) if master.kept_wal else ()
-    others = (master.tool, f"{master.folder}/etcd", master.staged, *wal)
-    places = {"data": master.etcd.data, "member": master.etcd.member_path, "kept": master.kept}
-    values = {"state": master.state, "run": master.run, **places, "others": others}
-    output = await cluster.look(master.name, Script(file="observe/leftovers.sh", values=values))
-    if output.exit_code != 0:
-        said = output.detail or output.stderr.decode("utf-8", "replace").strip()
-        raise UnreachableError(f"{master.name}: cannot check what run {master.run} left: {said}", ours("check"))
-    facts = parse_facts(output.text)
-    lines = (line.partition("\t") for line in facts.get("made", "").splitlines())
-    return master.name, Left(
-        kept=facts.get("kept", "").strip(),
-        paths=tuple((path, whole_number(kib) * 1024) for kib, _, path in lines),
-        released="released" in facts,
-        is_missing="missing" in facts,
-    )
 
 
 async def _fence(undoing: Undoing) -> None:

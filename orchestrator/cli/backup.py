@@ -46,6 +46,7 @@ def backup(
     with_secrets: Annotated[
         bool, typer.Option("--with-secrets", help="Also store the masters' files, with all keys.")
     ] = False,
+    host_timeout: options.HostTimeout = "",
     as_json: options.Json = False,
     quiet: options.Quiet = False,
 ) -> None:
@@ -109,6 +110,7 @@ def _end(made: Backup, *, as_json: bool) -> None:
 def list_backups(
     place: Annotated[str, typer.Argument(metavar=options.PLACE, help="FOLDER, sftp://..., s3://... or MASTER:FOLDER.")],
     inventory: options.FileInventory = None,
+    host_timeout: options.HostTimeout = "",
     as_json: options.Json = False,
     quiet: options.Quiet = False,
 ) -> None:

@@ -25,12 +25,12 @@ async def confirm_plan(
     from orchestrator.adapters.screen.pieces import print_pairs
     from orchestrator.adapters.screen.plan_tables import print_plan
     from orchestrator.adapters.screen.reporters import stderr
-    from orchestrator.core.report.plan import lost_lines
+    from orchestrator.core.report.plan import lost_lines, reboot_lines
 
     with cluster.reporter.aside():
         brief = not verbose and made.kind != "finish"  # whose steps name what they delete
         print_plan(stderr(), made, verbose=verbose, brief=brief, rows=rows)
-        if confirm is None and (lost := lost_lines(made)):  # the plan may have scrolled away
+        if confirm is None and (lost := (*lost_lines(made), *reboot_lines(made))):  # the plan may have scrolled away
             print_pairs(stderr(), lost)
         await confirm_name(made.inventory.cluster, confirm)
 

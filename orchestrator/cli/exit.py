@@ -13,11 +13,12 @@ from pathlib import Path
 from types import FrameType
 from typing import TYPE_CHECKING, Any, NoReturn
 
-from orchestrator.errors import InterruptedRunError, OrchestratorError, again, ours
+from orchestrator.errors import InterruptedRunError, NextStep, OrchestratorError, again, ours
 
 if TYPE_CHECKING:
     from orchestrator.app.running import CompletedRun
     from orchestrator.core.model.document import Document
+    from orchestrator.core.model.plan import Plan
 
 
 _USUAL = gc.get_threshold()
@@ -99,6 +100,18 @@ def warn(text: str) -> None:
     from orchestrator.core.text import printable
 
     print(f"warning: {printable(text)}", file=sys.stderr, flush=True)
+
+
+def print_dry_run(plan: Plan, following: NextStep, inventory: Path, as_json: bool, verbose: int) -> None:
+    """Print a plan, and the command that carries it out."""
+    from orchestrator.adapters.screen.plan_tables import print_plan
+    from orchestrator.adapters.screen.reporters import stdout
+    from orchestrator.core.report.json_output import plan_json
+
+    if as_json:
+        print_json(plan_json(plan))
+    else:
+        print_plan(stdout(), plan, verbose=verbose, next_step=following.line(str(inventory)))
 
 
 def print_ended(ended: CompletedRun, inventory: Path, *, as_json: bool) -> None:

@@ -39,6 +39,7 @@ def init(
         typer.Option("--snapshot", metavar=options.PLACE, help="A backup that names the hosts, if etcd is down."),
     ] = None,
     identity: options.Identity = None,
+    host_timeout: options.HostTimeout = "",
     as_json: options.Json = False,
     quiet: options.Quiet = False,
 ) -> None:

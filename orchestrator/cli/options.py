@@ -56,6 +56,19 @@ def _use_identity(path: Path | None) -> Path | None:
     return path
 
 
+def _use_host_timeout(text: str) -> str:
+    """Set the variable that every connection reads, also those of a fleet's processes."""
+    from orchestrator.core.timeouts import HOST_TIMEOUT, parse_host_timeout
+
+    if text:
+        try:
+            parse_host_timeout(text)
+        except UsageError as error:
+            raise typer.BadParameter(error.message) from error
+        os.environ[HOST_TIMEOUT] = text
+    return text
+
+
 Inventory = Annotated[
     Path,
     typer.Option(
@@ -114,6 +127,14 @@ Override = Annotated[
         autocompletion=complete.overrides,
     ),
 ]
+HostTimeout = Annotated[
+    str,
+    typer.Option(metavar="SECONDS", callback=_use_host_timeout, help="Wait this long for a slow host; default: 60."),
+]
+TakeOver = Annotated[
+    str,
+    typer.Option(metavar="RUN", help="Replace this open run, which cannot finish.", autocompletion=complete.runs),
+]
 Json = Annotated[bool, typer.Option("--json", help="Print JSON on standard output.")]
 Verbose = Annotated[
     int,
@@ -162,7 +183,7 @@ Without = Annotated[
     typer.Option(
         "--without",
         metavar="HOST",
-        help="Leave out this master: it is lost for good.",
+        help="Leave out this host: it is lost for good.",
         autocompletion=complete.masters,
     ),
 ]

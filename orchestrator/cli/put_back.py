@@ -19,6 +19,7 @@ def put_back(
     dry_run: options.DryRun = False,
     without: options.Without = None,
     confirm: options.Confirm = None,
+    host_timeout: options.HostTimeout = "",
     as_json: options.Json = False,
     verbose: options.Verbose = 0,
     quiet: options.Quiet = False,

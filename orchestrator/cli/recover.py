@@ -58,6 +58,7 @@ def recover(
     override: options.Override = None,
     confirm: options.Confirm = None,
     identity: options.Identity = None,
+    host_timeout: options.HostTimeout = "",
     as_json: options.Json = False,
     quiet: options.Quiet = False,
 ) -> None:

@@ -51,6 +51,7 @@ def rehearse(
     ] = None,
     inventory: options.FileInventory = None,
     identity: options.Identity = None,
+    host_timeout: options.HostTimeout = "",
     as_json: options.Json = False,
     quiet: options.Quiet = False,
 ) -> None:

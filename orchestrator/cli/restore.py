@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
@@ -24,6 +25,8 @@ def check(
     override: options.Override = None,
     without: options.Without = None,
     gone: options.Gone = None,
+    take_over: options.TakeOver = "",
+    host_timeout: options.HostTimeout = "",
     as_json: options.Json = False,
     quiet: options.Quiet = False,
 ) -> None:
@@ -39,20 +42,25 @@ def check(
         overrides = frozenset(override or ())
         opening = opened(inventory, quiet=quiet, without=without, gone=gone)
         async with with_any_snapshot(snapshot, opening) as (cluster, found):
-            facts, kept_facts = None, b""
+            facts, kept_facts, nodes = None, b"", None
             if found:
                 from orchestrator.app.cost import read_snapshot
 
-                facts, kept_facts = read_snapshot(cluster, found.path, overrides).facts, found.facts
-            checked = await checking.check(cluster, facts, overrides, kept_facts=kept_facts, all_must_answer=False)
-        hosts = (*checked.seen.views, *checked.seen.silent)
-        if as_json:
-            from orchestrator.core.report.json_output import check_json
+                read = read_snapshot(cluster, found.path, overrides)
+                facts, kept_facts, nodes = read.facts, found.facts, read.nodes
+            method = checking.method_of(checking.known_strategy(cluster, ""), None, take_over)
+            checked = await checking.check(
+                cluster, facts, overrides, method, kept_facts=kept_facts, nodes=nodes, all_must_answer=False
+            )
+            hosts = (*checked.seen.views, *checked.seen.silent)
+            with cluster.reporter.aside():
+                if as_json:
+                    from orchestrator.core.report.json_output import check_json
 
-            print_json(check_json(checked.findings, hosts))
-        else:
-            print_findings(stdout(), checked.findings, hosts)
-        checked.refuse(cluster.inventory)
+                    print_json(check_json(checked.findings, hosts))
+                else:
+                    print_findings(stdout(), checked.findings, hosts)
+            checked.refuse(cluster.inventory, take_over)
 
     run_command(work, inventory)
 
@@ -71,11 +79,13 @@ def plan(
     override: options.Override = None,
     without: options.Without = None,
     gone: options.Gone = None,
+    take_over: options.TakeOver = "",
     diff: options.Diff = False,
     summary: Annotated[bool, typer.Option("--summary", help="Show the phases without their steps.")] = False,
     detailed_exitcode: Annotated[
         bool, typer.Option("--detailed-exitcode", help="Exit 2 instead of 0: a plan always has changes.")
     ] = False,
+    host_timeout: options.HostTimeout = "",
     as_json: options.Json = False,
     verbose: options.Verbose = 0,
     quiet: options.Quiet = False,
@@ -84,30 +94,29 @@ def plan(
 
     Example: orchestrator plan -i cluster.yml --snapshot backup.db -o restore.plan
     """
-    from orchestrator.adapters.screen.plan_tables import print_plan
-    from orchestrator.adapters.screen.reporters import stdout
     from orchestrator.app import planning, saved_plan
 
     async def work() -> None:
         opening = opened(inventory, quiet=quiet, without=without, gone=gone)
         async with with_snapshot(snapshot, opening) as (cluster, found):
-            overrides = frozenset(override or ())
-            planned = await planning.make_plan(
-                cluster, found, overrides, inventory, strategy=strategy, tool=etcdutl, every_name=diff
-            )
+            make = partial(planning.make_plan, strategy=strategy, tool=etcdutl, every_name=diff, take_over=take_over)
+            planned = await make(cluster, found, frozenset(override or ()), inventory)
         made = planned.plan
         if out:
             saved_plan.write_plan(made, out)
         if runbook:
             saved_plan.write_runbook(made, runbook)
+        following = (
+            program("orchestrator", "apply", str(out)) if out else _restore_command(made, found.address, identity)
+        )
         if as_json:
             from orchestrator.core.report.json_output import plan_json
 
             print_json(plan_json(made, planned.rows))
         else:
-            following = _restore_command(made, found.address, override, identity)
-            if out:
-                following = program("orchestrator", "apply", str(out))
+            from orchestrator.adapters.screen.plan_tables import print_plan
+            from orchestrator.adapters.screen.reporters import stdout
+
             line, rows = following.line(str(inventory)), planned.rows if diff else ()
             print_plan(stdout(), made, verbose=verbose, brief=summary, next_step=line, rows=rows)
         if detailed_exitcode:
@@ -125,11 +134,13 @@ def restore(
     override: options.Override = None,
     without: options.Without = None,
     gone: options.Gone = None,
+    take_over: options.TakeOver = "",
     diff: options.Diff = False,
     destroyed: options.Destroyed = None,
     confirm: options.Confirm = None,
     volumes_done: options.VolumesDone = False,
     limit_rate: options.LimitRate = "",
+    host_timeout: options.HostTimeout = "",
     as_json: options.Json = False,
     verbose: options.Verbose = 0,
     quiet: options.Quiet = False,
@@ -143,10 +154,8 @@ def restore(
     async def work() -> None:
         opening = opened(inventory, quiet=quiet, without=without, gone=gone, confirm=confirm)
         async with with_snapshot(snapshot, opening) as (cluster, found):
-            overrides = frozenset(override or ())
-            planned = await planning.make_plan(
-                cluster, found, overrides, inventory, strategy=strategy, tool=etcdutl, every_name=diff
-            )
+            make = partial(planning.make_plan, strategy=strategy, tool=etcdutl, every_name=diff, take_over=take_over)
+            planned = await make(cluster, found, frozenset(override or ()), inventory)
             made = planned.plan
             await confirm_plan(cluster, made, confirm, verbose, planned.rows if diff else ())
             await confirm_destroyed(cluster, made.inventory.left_out, destroyed)
@@ -166,6 +175,7 @@ def apply(
     confirm: options.Confirm = None,
     volumes_done: options.VolumesDone = False,
     limit_rate: options.LimitRate = "",
+    host_timeout: options.HostTimeout = "",
     as_json: options.Json = False,
     verbose: options.Verbose = 0,
     quiet: options.Quiet = False,
@@ -190,16 +200,15 @@ def apply(
         made = saved_plan.read_plan(planfile)
     except UsageError as error:
         fail(error, inventory)
-    without = [host.name for host in made.inventory.left_out]
+    without = [host.name for host in (*made.inventory.left_out, *made.inventory.skipped)]
     where = inventory or Path(made.inventory_path)
     run_command(work, where)
 
 
-def _restore_command(made: Plan, snapshot: str, override: list[str] | None, identity: Path | None) -> NextStep:
-    extra = [word for name in override or () for word in ("--override", name)]
-    extra += [word for host in made.inventory.left_out for word in ("--without", host.name)]
-    extra += [word for name in made.inventory.gone for word in ("--gone", name)]
-    extra += ["--strategy", "manual"] if made.strategy == "manual" else []
-    extra += ["--etcdutl", made.tool.path] if made.tool else []
+def _restore_command(made: Plan, snapshot: str, identity: Path | None) -> NextStep:
+    from orchestrator.app.planning import check_options, method_options
+
+    extra = check_options(made.inventory, snapshot, made.overrides, made.undoes)
+    extra += method_options(made.strategy, made.tool)
     extra += ["--identity", str(identity)] if identity else []
-    return ours("restore", "--snapshot", snapshot, *extra)
+    return ours("restore", *extra)

@@ -8,7 +8,7 @@ import typer
 
 from orchestrator.cli import complete, options
 from orchestrator.cli.confirm import confirm_destroyed, confirm_plan
-from orchestrator.cli.exit import print_ended, print_json, run_command
+from orchestrator.cli.exit import print_dry_run, print_ended, run_command
 from orchestrator.cli.session import opened, with_any_snapshot
 from orchestrator.errors import ours
 
@@ -24,6 +24,7 @@ def resume(
     confirm: options.Confirm = None,
     volumes_done: options.VolumesDone = False,
     limit_rate: options.LimitRate = "",
+    host_timeout: options.HostTimeout = "",
     as_json: options.Json = False,
     verbose: options.Verbose = 0,
     quiet: options.Quiet = False,
@@ -66,6 +67,7 @@ def restart_workers(
     confirm: options.Confirm = None,
     without: options.Without = None,
     destroyed: options.Destroyed = None,
+    host_timeout: options.HostTimeout = "",
     as_json: options.Json = False,
     verbose: options.Verbose = 0,
     quiet: options.Quiet = False,
@@ -103,6 +105,7 @@ def join(
     dry_run: options.DryRun = False,
     override: options.Override = None,
     confirm: options.Confirm = None,
+    host_timeout: options.HostTimeout = "",
     as_json: options.Json = False,
     verbose: options.Verbose = 0,
     quiet: options.Quiet = False,
@@ -113,8 +116,6 @@ def join(
 
     Example: orchestrator join master-2 -i cluster.yml
     """
-    from orchestrator.adapters.screen.plan_tables import print_plan
-    from orchestrator.adapters.screen.reporters import stdout
     from orchestrator.app import joining, running
 
     async def work() -> None:
@@ -127,12 +128,7 @@ def join(
                 await joining.tell_result(cluster, made, host)
         if ended:
             print_ended(ended, inventory, as_json=as_json)
-        elif as_json:
-            from orchestrator.core.report.json_output import plan_json
-
-            print_json(plan_json(made))
         else:
-            line = ours("join", host).line(str(inventory))
-            print_plan(stdout(), made, verbose=verbose, next_step=line)
+            print_dry_run(made, ours("join", host), inventory, as_json, verbose)
 
     run_command(work, inventory)

@@ -19,6 +19,7 @@ def salvage(
     only: Annotated[
         str | None, typer.Option("--from", metavar="HOST", help="Take the data of this master, not of the best one.")
     ] = None,
+    host_timeout: options.HostTimeout = "",
     as_json: options.Json = False,
     quiet: options.Quiet = False,
 ) -> None:

@@ -30,7 +30,7 @@ def schedule(
     ] = "",
     encrypt_to: options.EncryptTo = None,
     verify: Annotated[
-        str, typer.Option("--verify", metavar="PERIOD", help="Restore the newest backup for a test, such as every 7d.")
+        str, typer.Option("--verify", metavar="PERIOD", help="Test-restore the newest backup, such as every 7d.")
     ] = "",
     on_failure: Annotated[
         str, typer.Option("--on-failure", metavar="UNIT", help="Unit on the masters to start if a backup fails.")
@@ -40,6 +40,7 @@ def schedule(
     ] = False,
     dry_run: options.DryRun = False,
     confirm: options.Confirm = None,
+    host_timeout: options.HostTimeout = "",
     as_json: options.Json = False,
     verbose: options.Verbose = 0,
     quiet: options.Quiet = False,
@@ -98,6 +99,7 @@ def status(
     prometheus: Annotated[
         Path | None, typer.Option("--prometheus", metavar="FILE", help="Write metrics for node_exporter's textfiles.")
     ] = None,
+    host_timeout: options.HostTimeout = "",
     as_json: options.Json = False,
     quiet: options.Quiet = False,
 ) -> None:

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 
 from orchestrator.cli.complete import HERE
 from orchestrator.cli.confirm import refuse_other_name
+from orchestrator.errors import OrchestratorError
 
 if TYPE_CHECKING:
     from orchestrator.adapters.stores.spool import Spool
@@ -46,7 +47,14 @@ async def opened(
         inventory.master(master)
     with make_reporter(quiet=quiet) as reporter:
         async with open_cluster(inventory, reporter, workers_later=workers_later, late=late or ()) as cluster:
-            yield cluster
+            try:
+                yield cluster
+            except OrchestratorError as error:
+                if cluster.remotes:
+                    from orchestrator.app.down import add_what_is_down
+
+                    await add_what_is_down(cluster, error)
+                raise
 
 
 @asynccontextmanager

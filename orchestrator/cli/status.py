@@ -26,6 +26,7 @@ def status(
     inventory: options.Inventory,
     run: options.Run = None,
     watch: Annotated[bool, typer.Option("--watch", help="Follow the run until it is complete.")] = False,
+    host_timeout: options.HostTimeout = "",
     as_json: options.Json = False,
     verbose: Annotated[
         int, typer.Option("-v", "--verbose", count=True, show_default=False, help="Show this laptop's journal, too.")
@@ -65,6 +66,7 @@ async def _show(
     from orchestrator.adapters.screen.reporters import stdout
     from orchestrator.adapters.screen.run_tables import print_status
     from orchestrator.app import past
+    from orchestrator.app.down import down_in_run
     from orchestrator.app.identity import run_folder
     from orchestrator.core.report.outlook import outlook
     from orchestrator.core.runs.timeline import all_attempts, outage
@@ -77,7 +79,8 @@ async def _show(
     silent = tuple(sorted(cluster.opened.keys() - cluster.remotes.keys()))
     events = tuple(read_journal(run_folder(made.inventory.cluster, state.run)))
     lasts = outage(made, all_attempts(events, state.events))
-    found = outlook(made, state.records, state.claims, state.undone_by, lasts, cluster.clock.time())
+    down = await down_in_run(cluster, state, made)
+    found = outlook(made, state.records, state.claims, state.undone_by, lasts, cluster.clock.time(), down)
     if as_json:
         from orchestrator.core.report.json_output import status_json
 
@@ -91,7 +94,12 @@ async def _show(
     return found
 
 
-def runs(inventory: options.Inventory, as_json: options.Json = False, quiet: options.Quiet = False) -> None:
+def runs(
+    inventory: options.Inventory,
+    host_timeout: options.HostTimeout = "",
+    as_json: options.Json = False,
+    quiet: options.Quiet = False,
+) -> None:
     """List all runs, and what can still be undone.
 
     Example: orchestrator runs -i cluster.yml
@@ -105,20 +113,23 @@ def runs(inventory: options.Inventory, as_json: options.Json = False, quiet: opt
 
 
 async def _show_runs(cluster: Cluster, inventory: Path, most: int | None, *, as_json: bool) -> None:
+    from orchestrator.adapters.screen.check_tables import print_down
     from orchestrator.adapters.screen.pieces import print_lines
     from orchestrator.adapters.screen.reporters import stdout
     from orchestrator.adapters.screen.run_tables import print_runs
+    from orchestrator.app.down import down_in_cluster
     from orchestrator.app.past import look_back
     from orchestrator.core.report.runs import runs_json
 
-    found = await look_back(cluster, most)
+    found, down = await look_back(cluster, most), await down_in_cluster(cluster)
     silent = tuple(sorted(cluster.opened.keys() - cluster.remotes.keys()))
     if as_json:
-        print_json(runs_json(cluster.inventory.cluster, found, silent))
+        print_json(runs_json(cluster.inventory.cluster, found, silent, down))
         return
     first = f"{'Last runs' if most else 'Runs'} on {cluster.inventory.cluster}"
     first = f"No run is open. {first}" if most else first
     print_runs(stdout(), f"{first}:" if found else f"{first}: none", found, cluster.clock.time(), inventory, silent)
+    print_down(stdout(), down)
     if most:
         print_lines(stdout(), ("", f"How the cluster is: {ours('check').line(str(inventory))}"))
 
@@ -128,6 +139,7 @@ def report(
     run: Annotated[
         str | None, typer.Argument(help="Run id; default: the newest run.", autocompletion=complete.runs)
     ] = None,
+    host_timeout: options.HostTimeout = "",
     as_json: options.Json = False,
     quiet: options.Quiet = False,
 ) -> None:

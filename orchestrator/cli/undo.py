@@ -2,17 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+import inspect
+from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING
 
 from orchestrator.cli import options
 from orchestrator.cli.confirm import confirm_destroyed, confirm_plan
-from orchestrator.cli.exit import print_ended, print_json, run_command
+from orchestrator.cli.exit import print_dry_run, print_ended, run_command
 from orchestrator.cli.session import opened
-from orchestrator.errors import ours
+from orchestrator.errors import NextStep, ours
 
 if TYPE_CHECKING:
-    from orchestrator.app.undo import Kind
+    from orchestrator.app.undo import Kind, Undoing
 
 
 COMMANDS: dict[Kind, str] = {
@@ -31,36 +32,47 @@ def command_of(kind: Kind) -> Callable[..., None]:
         inventory: options.Inventory,
         run: options.Run = None,
         dry_run: options.DryRun = False,
+        override: options.Override = None,
         without: options.Without = None,
         destroyed: options.Destroyed = None,
         confirm: options.Confirm = None,
         volumes_done: options.VolumesDone = False,
+        host_timeout: options.HostTimeout = "",
         as_json: options.Json = False,
         verbose: options.Verbose = 0,
         quiet: options.Quiet = False,
     ) -> None:
-        from orchestrator.adapters.screen.plan_tables import print_plan
-        from orchestrator.adapters.screen.reporters import stdout
         from orchestrator.app import undo as undoing
 
         async def work() -> None:
             ended = None
             async with opened(inventory, quiet=quiet, without=without, confirm=confirm) as cluster:
-                found = await undoing.plan_undo(cluster, kind, run)
+                found = await undoing.plan_undo(cluster, kind, run, frozenset(override or ()))
                 if not dry_run:
                     await confirm_plan(cluster, found.plan, confirm, verbose)
                     await confirm_destroyed(cluster, cluster.inventory.left_out, destroyed)
                     ended = await undoing.carry_out(found, answers=options.answers(volumes_done))
             if ended:
                 print_ended(ended, inventory, as_json=as_json)
-            elif as_json:
-                from orchestrator.core.report.json_output import plan_json
-
-                print_json(plan_json(found.plan))
             else:
-                line = ours(kind, found.plan.undoes).line(str(inventory))
-                print_plan(stdout(), found.plan, verbose=verbose, next_step=line)
+                print_dry_run(found.plan, _same_undo(found, run, without or ()), inventory, as_json, verbose)
 
         run_command(work, inventory)
 
+    return command if kind == "rollback" else _without_override(command)
+
+
+def _without_override(command: Callable[..., None]) -> Callable[..., None]:
+    """Hide the option from Typer: only a rollback has checks to override."""
+    signature = inspect.signature(command, eval_str=True)
+    parameters = [parameter for parameter in signature.parameters.values() if parameter.name != "override"]
+    command.__signature__ = signature.replace(parameters=parameters)  # type: ignore[attr-defined]
     return command
+
+
+def _same_undo(found: Undoing, run: str | None, without: Sequence[str]) -> NextStep:
+    """Return the command that carries out the undo of a dry run."""
+    flags = [word for name in found.plan.overrides for word in ("--override", name)]
+    flags += [word for name in without for word in ("--without", name)]
+    named = () if found.others and not run else (found.plan.undoes,)  # a finish of a named run deletes less
+    return ours(found.kind, *named, *flags)

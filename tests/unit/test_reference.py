@@ -60,7 +60,8 @@ def test_the_tree_in_the_errors_docstring_is_true() -> None:
 
 CHECK_FILES = tuple(f"core/checks/{path.name}" for path in (ROOT / "orchestrator/core/checks").glob("*.py"))
 DISTROS = tuple(f"distros/{path.name}" for path in (ROOT / "orchestrator/distros").glob("*.py"))
-MAKERS = (*CHECK_FILES, *DISTROS, *(f"app/{path.name}" for path in (ROOT / "orchestrator/app").glob("*.py")))
+APP = tuple(f"app/{path.name}" for path in (ROOT / "orchestrator/app").glob("*.py"))
+MAKERS = (*CHECK_FILES, *DISTROS, *APP, "core/plans/undo/rollback.py")
 OF_THE_READER = {"unhashed"}
 """The snapshot reader's own, not a finding of a host."""
 

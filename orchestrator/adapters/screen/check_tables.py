@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 
 from rich.console import Console
 from rich.text import Text
@@ -50,11 +50,21 @@ def print_finding_rows(console: Console, findings: Iterable[Finding]) -> None:
     print_columns(console, rows)
 
 
+def print_down(console: Console, down: Mapping[str, Sequence[str]]) -> None:
+    """Print what runs have stopped and not started again."""
+    if down:
+        from orchestrator.core.report.down import DOWN_LABEL, down_lines  # loads plans, which `check` does not need
+
+        for line in down_lines(down):
+            print_text(console, line, f"{DOWN_LABEL}: ", "bold red")
+
+
 def print_error(console: Console, error: OrchestratorError, following: str = "") -> None:
     """Print a failure: what, where and why, then the command that continues from here."""
     first, *others = harmless(error.message).splitlines() or [""]
     print_text(console, first, "error: ", "bold red")
     print_indented(console, others)
+    print_down(console, error.down or {})
     if error.details:
         console.print(Text(f"details: {error.details}", style="dim"), soft_wrap=True)
     if following:

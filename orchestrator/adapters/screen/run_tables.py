@@ -12,6 +12,7 @@ from rich.padding import Padding
 from rich.table import Table
 from rich.text import Text
 
+from orchestrator.adapters.screen.check_tables import print_down
 from orchestrator.adapters.screen.pieces import (
     heading,
     print_columns,
@@ -99,6 +100,7 @@ def print_status(
 ) -> None:
     """Print the state in one sentence, how to go on, then who holds the masters and how far each phase and host is."""
     print_text(console, printable(found.sentence), style="bold")
+    print_down(console, found.down)
     for number, way in enumerate(found.ways):
         label = "  or: " if number else "next: "
         console.print(Text.assemble((label, "bold"), way.command.line(str(inventory))), soft_wrap=True)

@@ -49,6 +49,18 @@ class Patience:
     heartbeat_s: float = BEAT_S
     join_s: int = JOIN_S
     stalled_s: float = STALLED_S
+    factor: float = 1.0
+
+    @classmethod
+    def longer_by(cls, factor: float) -> Patience:
+        """Return the limits for slow hosts. The factor also applies to the limit of every command."""
+        return cls(
+            connect_timeout_s=factor * CONNECT_S,
+            unanswered_s=factor * UNANSWERED_S,
+            keepalive_s=factor * BEAT_S,
+            stalled_s=factor * STALLED_S,
+            factor=factor,
+        )
 
 
 class NoAnswerError(Exception):

@@ -46,16 +46,28 @@ class SshRemote:
         return self._host.name
 
     async def look(self, command: Command) -> Output:
+        command = self._stretched(command)
         words, text = look_words(command)
         try:
             return await self._shell.ask_again(
                 words, text, as_root=command.as_root, timeout_s=command.timeout_s, file_bytes=command.file_bytes
             )
         except NoAnswerError as error:
-            detail = error.detail
-            if error.failure is Failure.TIMEOUT:
-                detail = f"{self.name}: {' '.join(command.argv)} took longer than {command.timeout_s:g} s"
-            return Output(None, failure=error.failure, detail=detail)
+            return await self._after_timeout(command) if error.failure is Failure.TIMEOUT else error.output()
+
+    async def _after_timeout(self, command: Command) -> Output:
+        """Tell a slow host from one that has become unreachable meanwhile, by a command that takes no time."""
+        try:
+            await self._shell.ask(("true",), b"", as_root=command.as_root, timeout_s=self._shell.login_s, file_bytes=0)
+        except NoAnswerError:
+            return Output(None, failure=Failure.UNREACHABLE, detail=f"{self.name}: the connection no longer answers")
+        detail = f"{self.name}: {' '.join(command.argv)} took longer than {command.timeout_s:g} s"
+        return Output(None, failure=Failure.TIMEOUT, detail=detail, limit_s=command.timeout_s)
+
+    def _stretched(self, command: Command) -> Command:
+        """Apply `--host-timeout` to a command. A hook has the operator's own limit."""
+        is_hook = command.argv[0] == "env"
+        return command if is_hook else replace(command, timeout_s=command.timeout_s * self._shell.patience.factor)
 
     async def act(self, step: str, attempt: str, command: Command) -> Outcome:
         return (await self.acts(attempt, ((step, command),)))[0]
@@ -63,6 +75,7 @@ class SshRemote:
     async def acts(
         self, attempt: str, acts: Sequence[tuple[str, Command]], look: Command | None = None
     ) -> tuple[Outcome, ...]:
+        acts, look = [(step, self._stretched(command)) for step, command in acts], look and self._stretched(look)
         values: list[object] = [self._host.paths.state, self._bound_run(), attempt, self._wrapper]
         for step, command in acts:
             values += [step, math.ceil(command.timeout_s), int(command.leaves_daemon), run_text(command)]
@@ -79,7 +92,7 @@ class SshRemote:
         if self._fenced_by:
             return (Outcome(Ended.FENCED, detail=fenced(self._fenced_by)),)
         join_s = self._shell.patience.join_s
-        timeout_s = join_s + SLACK_S + (look.timeout_s if look else 0)
+        timeout_s = join_s + self._shell.patience.factor * SLACK_S + (look.timeout_s if look else 0)
         after = look_after_acts(look) if look else ""
         try:
             output = await self._shell.call(self._functions, "act", join_s, *values, timeout_s=timeout_s, after=after)

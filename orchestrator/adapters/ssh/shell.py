@@ -72,6 +72,11 @@ class Shell:
         self._ready = ReadyShells(lambda: self._begin(WAITING))
         self._sessions = Sessions(line, patience, self._ready.drop)
 
+    @property
+    def login_s(self) -> float:
+        """How long the host may take to start a shell."""
+        return self.patience.factor * LOGIN_S
+
     async def find_root(self, sudo: Sudo) -> None:
         """Find out, once, how this login becomes root. Raises NoAnswerError if it cannot.
 
@@ -79,7 +84,7 @@ class Shell:
         """
         if sudo is Sudo.NEVER or self.line.login == "root":
             return
-        output = await self.ask_again(WAITING, script_stdin(_WHO), as_root=False, timeout_s=LOGIN_S)
+        output = await self.ask_again(WAITING, script_stdin(_WHO), as_root=False, timeout_s=self.login_s)
         match output.text.split():
             case ["0", _]:
                 return
@@ -98,7 +103,7 @@ class Shell:
             raise self._refused("sudo needs a password, but none was given")
         self._password = (await self._ask_password()).encode() + b"\n"
         self._become = Become.PASSWORD
-        output = await self.ask_again(("true",), timeout_s=LOGIN_S)
+        output = await self.ask_again(("true",), timeout_s=self.login_s)
         if output.exit_code != 0:
             raise self._refused(f"sudo refuses: {output.stderr.decode('utf-8', 'replace').strip()}")
 
@@ -119,7 +124,7 @@ class Shell:
             try:
                 with _errors_as_no_answer(self.line):
                     process.stdin.write(open_stdin(text))
-                    await self._has_begun(process, self.patience.connect_timeout_s if ready else LOGIN_S)
+                    await self._has_begun(process, self.patience.connect_timeout_s if ready else self.login_s)
                 yield process
             except TimeoutError as error:
                 raise self.broken("the connection no longer answers") from error

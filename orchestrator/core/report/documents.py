@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from typing import Any, Literal
+from typing import Annotated, Any, Literal
+
+from pydantic import Field
 
 from orchestrator.core.hosts.view import Claim
 from orchestrator.core.model.cost import Cost
@@ -12,8 +14,13 @@ from orchestrator.core.model.plan import Plan, PlanKind
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.proof.evidence import Evidence
 from orchestrator.core.proof.served import Served
+from orchestrator.core.runs.down import Component
 from orchestrator.core.runs.status import State
 from orchestrator.etcd.frozen import Frozen, HashNumber
+
+StillDown = Annotated[
+    dict[str, tuple[Component, ...]], Field(description="What runs have stopped and not started again, by host.")
+]
 
 
 class Expected(Frozen):
@@ -74,6 +81,7 @@ class ResultDocument(Document):
     old_data: dict[str, str]
     hosts_file_kept: tuple[str, ...]
     report: str
+    down: StillDown = Field(default_factory=dict)
 
 
 class CheckDocument(Document):
@@ -121,6 +129,7 @@ class StatusDocument(Document):
     holders: dict[str, Claim]
     phases: tuple[PhaseStatus, ...]
     history: tuple[dict[str, Any], ...]
+    down: StillDown = Field(default_factory=dict)
 
 
 class RunEntry(Frozen):
@@ -145,6 +154,7 @@ class RunsDocument(Document):
     cluster: str
     runs: tuple[RunEntry, ...]
     silent: tuple[str, ...]
+    down: StillDown = Field(default_factory=dict)
 
 
 class InitDocument(Document):
@@ -171,3 +181,4 @@ class ErrorDocument(Document):
     details: str
     next: str
     exit_code: int
+    down: StillDown = Field(default_factory=dict)

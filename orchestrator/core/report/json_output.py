@@ -33,6 +33,7 @@ from orchestrator.core.report.documents import (
     StatusDocument,
     WayOn,
 )
+from orchestrator.core.report.down import down_json
 from orchestrator.core.report.outlook import Outlook
 from orchestrator.core.report.plan import kept_paths, restarted_workers
 from orchestrator.core.report.result import hosts_file_kept
@@ -97,6 +98,7 @@ def result_json(
         old_data=kept_paths(plan),
         hosts_file_kept=tuple(hosts_file_kept(plan)),
         report=page,
+        down=down_json(result.down),
     )
 
 
@@ -128,6 +130,7 @@ def status_json(
         holders=dict(claims),
         phases=tuple(_phase(it) for it in phase_states(plan, records)),
         history=tuple(dict(event) for event in history),
+        down=down_json(found.down),
     )
 
 
@@ -216,7 +219,13 @@ def backup_status_json(found: Iterable[BackupStatus], silent: Mapping[str, str])
 
 def error_json(error: OrchestratorError, following: str = "") -> ErrorDocument:
     """The lines of a failure. ``following`` is the next command."""
-    return ErrorDocument(error=error.message, details=error.details, next=following, exit_code=error.exit_code)
+    return ErrorDocument(
+        error=error.message,
+        details=error.details,
+        next=following,
+        exit_code=error.exit_code,
+        down=down_json(error.down),
+    )
 
 
 def _expected(plan: Plan) -> Expected | None:

@@ -3,17 +3,19 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from orchestrator.core.hosts.view import Claim
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.model.step_name import PhaseName, phase_of, step_name
 from orchestrator.core.report.plan import heading
+from orchestrator.core.runs.down import Down
 from orchestrator.core.runs.late import late_masters, next_phase
 from orchestrator.core.runs.markers import Records
 from orchestrator.core.runs.phases import point_of_no_return
 from orchestrator.core.runs.status import State, is_released, phase_states
 from orchestrator.core.runs.timeline import Outage
+from orchestrator.core.runs.way_out import way_out
 from orchestrator.core.text import count, duration, listed
 from orchestrator.errors import NextStep, ours
 
@@ -29,11 +31,12 @@ class Way:
 @dataclass(frozen=True, slots=True)
 class Outlook:
     """What an operator must know first: one sentence, and each way on, the usual one first. ``is_open``: something is
-    left to do."""
+    left to do. ``down`` is what is still down because of the run, by host."""
 
     sentence: str
     ways: tuple[Way, ...] = ()
     is_open: bool = True
+    down: Down = field(default_factory=dict)
 
 
 def outlook(
@@ -43,14 +46,16 @@ def outlook(
     undone_by: str = "",
     outage: Outage | None = None,
     now_s: float = 0,
+    down: Down | None = None,
 ) -> Outlook:
     """The state of a run by the markers on its hosts."""
+    down = down or {}
     if undone_by:
         way = Way(ours("status", undone_by), "shows the run that has undone this one")
         return Outlook(f"UNDONE by run {undone_by}", (way,), is_open=False)
     if is_released(plan, records):
         way = Way(ours("runs"), "lists all runs, and what can still be undone")
-        return Outlook(f"COMPLETE: {plan.kind} planned at {plan.made_at_utc}", (way,), is_open=False)
+        return Outlook(f"COMPLETE: {plan.kind} planned at {plan.made_at_utc}", (way,), is_open=False, down=down)
     holder = next((claim for claim in claims.values() if claim.is_held), None)
     index = next_phase(plan, records)
     phase, hosts = plan.phases[index], phase_states(plan, records)[index].hosts
@@ -61,8 +66,8 @@ def outlook(
     parts += [_services(plan, records, phase.name, outage, now_s), _old_data(plan, phase.name)]
     sentence = "; ".join(part for part in parts if part)
     if holder:
-        return Outlook(sentence, (Way(ours("status", "--watch"), "follows it from here"),))
-    return Outlook(sentence, _ways(plan, records, phase.name))
+        return Outlook(sentence, (Way(ours("status", "--watch"), "follows it from here"),), down=down)
+    return Outlook(sentence, _ways(plan, records, phase.name), down=down)
 
 
 def _border(plan: Plan, name: PhaseName) -> str:
@@ -109,19 +114,15 @@ def _old_data(plan: Plan, name: PhaseName) -> str:
 
 def _ways(plan: Plan, records: Records, name: PhaseName) -> tuple[Way, ...]:
     resume = Way(ours("resume", plan.run), "continues from here")
-    if plan.kind == "put-back":
-        return resume, Way(ours("abort", plan.run), "puts the old files back, and frees the masters")
-    if plan.kind in ("workers", "join", "schedule"):
-        return resume, Way(ours("unlock", plan.run), "gives up, and frees the masters")
-    if plan.kind != "restore":
-        return (resume,)
-    begun = {phase_of(it.step) for found in records.values() for it in found}
-    names = [phase.name for phase in plan.phases]
-    if names.index(name) >= names.index(PhaseName.START):
-        meaning = "stops all masters and puts the old data back; what was written since the restore is lost"
-        return resume, Way(ours("rollback", plan.run), meaning)
-    stopped = PhaseName.STOP in begun
-    meaning = (
-        "starts the masters on their old data; nothing is lost" if stopped else "frees the masters; nothing is lost"
+    other = way_out(plan, name)
+    is_stopped = any(phase_of(record.step) is PhaseName.STOP for found in records.values() for record in found)
+    abort = (
+        "starts the masters on their old data; nothing is lost" if is_stopped else "frees the masters; nothing is lost"
     )
-    return resume, Way(ours("abort", plan.run), meaning)
+    meanings = {
+        "abort": "puts the old files back, and frees the masters" if plan.kind == "put-back" else abort,
+        "rollback": "stops all masters and puts the old data back; what was written since the restore is lost",
+        "restore": "if this run cannot finish: restores the snapshot again in a new run, which takes over",
+        "unlock": "gives up, and frees the masters",
+    }
+    return resume, Way(other, meanings[other.words[0]])

@@ -10,8 +10,8 @@ from collections.abc import Sequence
 
 from orchestrator.core.inventory.declared import HookPlace, Volumes, VolumesHook
 from orchestrator.core.model.call import Script
-from orchestrator.core.model.plan import Phase, Plan
-from orchestrator.core.model.step_name import PhaseName
+from orchestrator.core.model.plan import Phase, Plan, Reboot
+from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.report.losses import all_lost
 from orchestrator.core.runs.phases import point_of_no_return
 from orchestrator.core.text import count, duration, listed, printable, quoted, size
@@ -58,7 +58,7 @@ def subject(plan: Plan) -> Lines:
     lines = [
         ("cluster", f"{inventory.cluster} ({inventory.distribution}){strategy}"),
         ("masters", masters_words(plan)),
-        ("workers", listed([host.name for host in inventory.workers]) or "none in the inventory"),
+        ("workers", _workers_words(plan)),
     ]
     if snapshot := plan.snapshot:
         keys = count(snapshot.live_keys, "key")
@@ -67,13 +67,30 @@ def subject(plan: Plan) -> Lines:
     return tuple((label, printable(value)) for label, value in lines)
 
 
+def _workers_words(plan: Plan) -> str:
+    names = listed([host.name for host in plan.inventory.workers])
+    if skipped := listed([host.name for host in plan.inventory.skipped]):
+        return f"{names or 'none'}, without {skipped}"
+    return names or "none in the inventory"
+
+
 def summary(plan: Plan) -> Lines:
     """How long it takes, what is lost, and until when the run can be aborted."""
     lines = [("time", _time_words(plan)), *lost_lines(plan)]
     if plan.snapshot and (phase := point_of_no_return(plan)):
-        way = f"`abort` until {heading(plan, phase)}, the {NO_RETURN}; then `rollback`, which puts back the old data"
-        lines.append(("undo", way))
+        lines.append(("undo", _undo_words(plan, phase)))
     return tuple((label, printable(value)) for label, value in lines)
+
+
+def _undo_words(plan: Plan, no_return: Phase) -> str:
+    abort = (
+        "no `abort` once a service is stopped"
+        if plan.undoes
+        else f"`abort` until {heading(plan, no_return)}, the {NO_RETURN}"
+    )
+    if plan.had_quorum:
+        return f"{abort}; then `rollback`, which puts back the old data"
+    return f"{abort}; the old data is kept, but has no quorum: `rollback` would need an override"
 
 
 def _time_words(plan: Plan) -> str:
@@ -92,7 +109,7 @@ def lost_lines(plan: Plan) -> Lines:
 def identity(plan: Plan) -> Lines:
     """What distinguishes this run, this plan and this snapshot from others, and what will prove the restore."""
     lines = [
-        ("run", f"{plan.run}, {plan.kind} of run {plan.undoes}" if plan.undoes else plan.run),
+        ("run", f"{plan.run}, {_relation(plan)}" if plan.undoes else plan.run),
         ("plan", f"{plan.sha256[:12]}, made at {plan.made_at_utc} by orchestrator {plan.tool_version}"),
     ]
     if snapshot := plan.snapshot:
@@ -106,6 +123,10 @@ def identity(plan: Plan) -> Lines:
             *_ids(plan),
         ]
     return tuple((label, printable(value)) for label, value in lines)
+
+
+def _relation(plan: Plan) -> str:
+    return f"{plan.kind} of run {plan.undoes}" if plan.is_undo else f"taking over from run {plan.undoes}"
 
 
 def _bump_words(plan: Plan) -> Lines:
@@ -157,7 +178,10 @@ def hosts_words(plan: Plan, hosts: Sequence[str]) -> str:
 
 def kept_paths(plan: Plan) -> dict[str, str]:
     """The path of each master's old data, from the values of the scripts of phase keep. A member that joins may have
-    none."""
+    none. A rollback keeps the data that it replaces."""
+    if plan.kind == "rollback":
+        swaps = (step for phase in plan.phases for step in phase.steps if step.name == StepName.COMMIT_SWAP)
+        return {step.host: str(step.act.values["aside"]) for step in swaps if isinstance(step.act, Script)}
     phase = plan.phase(PhaseName.KEEP) if plan.kind != "join" or plan.estimate.kept_bytes else None
     steps = phase.steps if phase else ()
     return {step.host: str(step.act.values["kept"]) for step in steps if isinstance(step.act, Script)}
@@ -179,6 +203,7 @@ def consequences(plan: Plan, *, brief: bool = False) -> Lines:
         lines += [] if brief else [("", FOUR_PARTS)]
         lines += [("to restart", _restart_words(plan))]
         lines += [] if brief or plan.bump else [("", NO_BUMP)]
+    lines += reboot_lines(plan)
     if kept := kept_words(plan):
         lines.append(("old data kept", kept))
     return tuple((label, printable(text)) for label, text in lines)
@@ -212,11 +237,29 @@ def restarted_workers(plan: Plan) -> tuple[str, ...]:
     return tuple(step.host for step in phase.steps if step.host in workers) if phase else ()
 
 
+def reboots_workers(plan: Plan) -> bool:
+    """Whether the run reboots machines."""
+    phase = plan.phase(PhaseName.WORKERS)
+    return phase is not None and any(isinstance(step.act, Reboot) for step in phase.steps)
+
+
+def reboot_lines(plan: Plan) -> Lines:
+    """A warning if the run reboots workers, and the gentler policy if a revision bump allows it."""
+    phase = plan.phase(PhaseName.WORKERS)
+    if phase is None or not reboots_workers(plan):
+        return ()
+    workers = count(len(restarted_workers(plan)), "worker")
+    warning = ("reboot", f"{workers} will reboot, without a drain, {phase.batch} at a time: their pods stop")
+    gentler = "the revision bump makes this unnecessary: set `policies.workers.restart: services` to keep pods running"
+    return (warning, ("", gentler)) if plan.bump else (warning,)
+
+
 def _restart_words(plan: Plan) -> str:
     """Who must be restarted. Without a bump every client that watches: etcd documentation, "Disaster recovery",
     "Restoring with revision bump"."""
     restarted = restarted_workers(plan)
     workers = count(len(restarted), "worker") if restarted else "NO worker"
+    workers = f"reboots {workers}" if reboots_workers(plan) else workers
     if plan.bump:
         return f"this run restarts every master and {workers}; other clients list again on their own"
     return (
@@ -230,7 +273,7 @@ def footer(plan: Plan) -> str:
     phase = plan.phase(PhaseName.WORKERS)
     parts = [f"{count(len(plan.masters), 'member')} to restore"] if plan.snapshot else []
     if plan.undoes:
-        parts.append(f"{plan.kind} of run {plan.undoes}")
+        parts.append(_relation(plan))
     if plan.kind == "join":
         parts.append("1 member to join")
     elif plan.kind == "schedule":
@@ -238,9 +281,7 @@ def footer(plan: Plan) -> str:
     elif plan.kind == "put-back":
         parts.append("files to write")
     elif phase or not plan.undoes:
-        parts.append(f"{count(len(restarted_workers(plan)), 'worker')} to restart")
+        verb = "reboot" if reboots_workers(plan) else "restart"
+        parts.append(f"{count(len(restarted_workers(plan)), 'worker')} to {verb}")
     parts += [f"{size(plan.estimate.upload_bytes)} to send"] if plan.estimate.upload_bytes else []
     return f"Plan: {', '.join(parts)}."
-
-
-# --- Findings -------------------------------------------------------------------------------------------

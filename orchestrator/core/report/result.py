@@ -4,13 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+from orchestrator.core.model.call import Script
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.model.restored import Restored
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.proof.old_pods import END_OLD_PODS
 from orchestrator.core.proof.served import Served
-from orchestrator.core.report.plan import Lines, kept_words, masters_words, restarted_workers
+from orchestrator.core.report.down import DOWN_LABEL, down_lines
+from orchestrator.core.report.plan import Lines, kept_words, masters_words, reboots_workers, restarted_workers
 from orchestrator.core.report.served import served_lines
+from orchestrator.core.runs.late import without_options
 from orchestrator.core.runs.result import Result
 from orchestrator.core.snapshots.host_changes import folder_of
 from orchestrator.core.text import duration, few, listed, printable
@@ -20,8 +23,8 @@ from orchestrator.errors import NextStep, ours, program
 def result_lines(
     plan: Plan, result: Result, total_s: float, inventory: str, served: Served | None = None, identity: str = ""
 ) -> Lines:
-    """The last lines of a run, at most nine, and those about API servers. ``total_s`` is the laptop's time from start
-    to end. ``identity`` is the file that decrypts backups, for the next command."""
+    """The last lines of a run, at most nine, and those about API servers. ``total_s`` is the time of the whole
+    command. ``identity`` is the file that decrypts backups, for the next command."""
     lines = [("result", _verdict(plan, result))]
     if plan.snapshot:
         lines.append(("outage", _outage(plan, result)))
@@ -37,13 +40,14 @@ def result_lines(
         lines.append(("workers", _workers_words(plan, result)))
     lines += [("old pods", f"{host}: {', '.join(few(names))}") for host, names in result.old_pods.items()]
     if kept := kept_words(plan):
-        ways = "; `rollback` puts it back, `finish` deletes it" if plan.kind == "restore" else ""
-        lines.append(("old data", f"kept in {kept}{ways}{_same_id(plan, result)}"))
+        back = "`rollback` puts it back, " if plan.kind == "restore" and plan.had_quorum else ""
+        lines.append(("old data", f"kept in {kept}; {back}`finish` deletes it{_same_id(plan, result)}"))
     if hosts := hosts_file_kept(plan):
         lines.append(("hosts file", f"this run's lines stay on {listed(hosts)}: peers may be unreachable without them"))
     if plan.inventory.left_out and plan.kind in ("restore", "rollback"):
         lines.append(("left out", _left_out_words(plan)))
-    lines.append(("next", _following(plan, result, served, identity).line(inventory)))
+    lines += [(DOWN_LABEL, line) for line in down_lines(result.down)]
+    lines.append(("next", next_command(plan, result, served, identity).line(inventory)))
     return tuple((label, printable(text)) for label, text in lines)
 
 
@@ -51,7 +55,7 @@ def _same_id(plan: Plan, result: Result) -> str:
     """A warning if the new cluster has the old one's id, because the vendor's aided restore used the old token."""
     before = {fact.cluster_id for fact in plan.facts if fact.cluster_id}
     before |= set() if plan.token else {plan.predicted_ids.cluster}
-    if result.proof.get("cluster_id") not in before:
+    if plan.kind == "rollback" or result.proof.get("cluster_id") not in before:
         return ""
     return "; never start a member on it yourself: it would join the others and corrupt them"
 
@@ -81,10 +85,12 @@ def _left_out_words(plan: Plan) -> str:
     return f"{listed(gone)}: never start {old}; with an empty one: `join {gone[0]}`"
 
 
-def _following(plan: Plan, result: Result, served: Served | None, identity: str) -> NextStep:
-    """The next command. `finish` shows what it removes and asks; it refuses until every left-out master has joined."""
+def next_command(plan: Plan, result: Result, served: Served | None = None, identity: str = "") -> NextStep:
+    """The next command. It is never `finish`: nobody should delete data before looking at the cluster."""
     if result.failed_workers:
-        return ours("resume", plan.run)
+        return result.next_step or ours("resume", plan.run)
+    if result.down:  # an unlock has left a failed member down
+        return ours("join", next(iter(result.down)))
     if served and served.next_step:
         return served.next_step
     if result.old_pods:
@@ -93,13 +99,14 @@ def _following(plan: Plan, result: Result, served: Served | None, identity: str)
         return _after_put_back(plan, identity)
     if plan.kind == "abort" and any(step.name == StepName.COMMIT_OLD_FILES for it in plan.phases for step in it.steps):
         return ours("check")
+    if plan.kind == "abort" and plan.snapshot_path:  # the cluster had no quorum before the restore
+        manual = ("--strategy", "manual") if plan.inventory.left_out else ()
+        return ours("plan", "--snapshot", plan.snapshot_path, *without_options(plan), *manual)
     if _lacks_quorum(plan):
         gone = [word for host in plan.inventory.left_out for word in ("--without", host.name)]
         return ours("check", *gone)
     if plan.inventory.left_out and plan.kind == "restore":
         return ours("join", plan.inventory.left_out[0].name)
-    if plan.kind == "rollback" or (plan.kind == "join" and kept_words(plan)):
-        return ours("finish", plan.run)
     return program("kubectl", "get", "nodes,pods", "--all-namespaces")
 
 
@@ -138,8 +145,9 @@ def _verdict(plan: Plan, result: Result) -> str:
     restored = "restored: every member is proven to hold the snapshot"
     if _lacks_quorum(plan):
         restored = f"undone: run {plan.undoes} is undone, but too few masters are left for a quorum; restore on them"
-    elif plan.undoes:
+    elif plan.is_undo:
         restored = _UNDOES[plan.kind].format(run=plan.undoes)
+        restored += "; the cluster has no quorum, as before that run" if plan.snapshot_path else ""
     return f"{restored}; not all workers are restarted" if result.failed_workers else restored
 
 
@@ -150,16 +158,24 @@ def _outage(plan: Plan, result: Result) -> str:
     apart += [f"{duration(result.dwell_s)} of it fixed waits"] if result.dwell_s else []
     apart += [f"{duration(result.paused_s)} for the persistent volumes not counted"] if round(result.paused_s) else []
     api = plan.phase(PhaseName.API)
-    last = "API server ready" if api and api.barrier else "member proven"
-    span = f"from the first service stopped to the last {last}"
+    span = "from the first service stopped to the last member proven"
+    if api and api.barrier:
+        values = {name for look in api.barrier.looks if isinstance(look.call, Script) for name in look.call.values}
+        has_controllers = not values.isdisjoint(("controller_pods", "controller_units"))
+        span = "from the first service stopped until the API servers are ready"
+        span += " and the controllers run" if has_controllers else ""
     return f"{duration(result.outage_s)}, {span}" + (f" ({', '.join(apart)})" if apart else "")
 
 
 def _workers_words(plan: Plan, result: Result) -> str:
     if result.failed_workers:
         return f"failed: {listed(result.failed_workers)}; the watches of hosts that are not restarted are stale"
+    skipped = listed([host.name for host in plan.inventory.skipped])
     if restarted := restarted_workers(plan):
-        return f"{len(restarted)} restarted and Ready"
+        verb = "rebooted" if reboots_workers(plan) else "restarted"
+        return f"{len(restarted)} {verb} and Ready" + (f"; skipped: {skipped}" if skipped else "")
+    if skipped:
+        return f"skipped: {skipped}"
     phase = plan.phase(PhaseName.WORKERS)
     return phase.note if phase and phase.note else "none"
 

@@ -5,7 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 
 from orchestrator.core.report.documents import RunEntry, RunsDocument
+from orchestrator.core.report.down import down_json
 from orchestrator.core.report.plan import kept_words
+from orchestrator.core.runs.down import Down
 from orchestrator.core.runs.past import PastRun
 from orchestrator.core.runs.timeline import moment
 from orchestrator.core.text import duration
@@ -26,7 +28,8 @@ def left_lines(run: PastRun, inventory: str) -> tuple[tuple[str, str], ...]:
     if not run.can:
         return ()
     commands = ((command, ours(command, run.plan.run).line(inventory)) for command in run.can)
-    return ("old data", kept_words(run.plan) or "none"), *commands
+    snapshot = (("snapshot", f"of run {run.plan.undoes}, on the masters"),) if run.plan.kind == "rollback" else ()
+    return ("old data", kept_words(run.plan) or "none"), *snapshot, *commands
 
 
 def outcome(run: PastRun) -> str:
@@ -38,9 +41,12 @@ def outcome(run: PastRun) -> str:
     return f"complete, finished by {run.finished_by}" if run.finished_by else "complete"
 
 
-def runs_json(cluster: str, runs: Iterable[PastRun], silent: Sequence[str] = ()) -> RunsDocument:
+def runs_json(
+    cluster: str, runs: Iterable[PastRun], silent: Sequence[str] = (), down: Down | None = None
+) -> RunsDocument:
     """The runs that the masters know, the newest first. ``silent`` are the hosts that do not answer."""
-    return RunsDocument(cluster=cluster, runs=tuple(run_json(run) for run in runs), silent=tuple(silent))
+    entries = tuple(run_json(run) for run in runs)
+    return RunsDocument(cluster=cluster, runs=entries, silent=tuple(silent), down=down_json(down))
 
 
 def run_json(run: PastRun) -> RunEntry:

@@ -13,7 +13,7 @@ from orchestrator.core.model.plan import Phase, Plan, Probe, Step
 from orchestrator.core.model.step_name import PhaseName, StepName, step_name
 from orchestrator.core.runs.markers import Records
 from orchestrator.core.runs.phases import open_phase
-from orchestrator.core.runs.progress import Before, judge_past
+from orchestrator.core.runs.progress import Before, judge_past, resume
 from orchestrator.core.text import with_advice
 from orchestrator.errors import HaltedError, OrchestratorError, UnreachableError
 
@@ -124,16 +124,37 @@ def options_for(late: Collection[str]) -> list[str]:
 
 
 def without_options(plan: Plan) -> list[str]:
-    """The options with which a command leaves out the same masters as this plan."""
-    return [word for host in plan.inventory.left_out for word in ("--without", host.name)]
+    """The options with which a command leaves out the same hosts as this plan."""
+    hosts = (*plan.inventory.left_out, *plan.inventory.skipped)
+    return [word for host in hosts for word in ("--without", host.name)]
 
 
-def with_late_advice(error: OrchestratorError, plan: Plan, late: Collection[str]) -> OrchestratorError:
-    """The error with advice to use `--late`, if the others can serve without these masters."""
+def with_late_advice(
+    error: OrchestratorError, plan: Plan, late: Collection[str], *, is_resumed: bool = False
+) -> OrchestratorError:
+    """The error with advice to use `--late`, if the others can serve without these masters. If the run ``is_resumed``
+    already, that is the next step."""
     if not late or not may_go_on_without(plan, late) or not isinstance(error, HaltedError | UnreachableError):
         return error
     advice = f"with `resume {' '.join(options_for(late))}` the others serve without it for now"
-    return type(error)(with_advice(error.message, advice), error.next_step)
+    following = resume(plan.run, *options_for(late)) if is_resumed else error.next_step
+    return type(error)(with_advice(error.message, advice), following)
+
+
+def why_not_late(plan: Plan, records: Records, late: Collection[str]) -> str:
+    """Why the run cannot go on without these masters for now; empty if it can."""
+    first = first_by_quorum(plan)
+    if first == len(plan.phases):
+        return "only a restore by the manual strategy can, because its cluster refuses old members"
+    if not may_go_on_without(plan, late):
+        return f"the other masters are not a quorum of the {len(plan.members)} members"
+    if allows_late_now(plan, records):
+        return ""
+    if plan.phases[first].name is PhaseName.START:
+        return "in this cluster its old control plane could reach the restored data, so it must be stopped first"
+    return (
+        "the run has not seen every master held, so a reboot could start the old etcd there; it has stopped nothing yet"
+    )
 
 
 def without_late(phase: Phase, late: Collection[str]) -> Phase:

@@ -56,7 +56,7 @@ PHASES: dict[PhaseName, PhaseRule] = {
     PhaseName.COMMIT: PhaseRule("make etcd start from the snapshot"),
     PhaseName.VOLUMES: PhaseRule("persistent volumes"),
     PhaseName.START: PhaseRule("start all masters, and prove that each is restored", destructive=True),
-    PhaseName.API: PhaseRule("wait for the API servers", destructive=True),
+    PhaseName.API: PhaseRule("start the API servers, then the controllers", destructive=True),
     PhaseName.WORKERS: PhaseRule("restart the workers", destructive=True),
     PhaseName.RELEASE: PhaseRule("release the hosts", destructive=True),
 }

@@ -9,12 +9,12 @@ from itertools import pairwise
 from orchestrator.core.model.call import Exec, Script
 from orchestrator.core.model.hooks import BEGUN, Hook, LocalHook
 from orchestrator.core.model.outcome import ActRecord, ActState, Answer, Ended, Verdict
-from orchestrator.core.model.plan import Look, Order, Phase, Push, Step
+from orchestrator.core.model.plan import Look, Order, Phase, Plan, Push, Step
 from orchestrator.core.model.step_name import PhaseName, step_name
 from orchestrator.core.runs.markers import was_cut_off
 from orchestrator.core.runs.result import StepEnd
-from orchestrator.core.text import few, one_per_line, with_advice
-from orchestrator.core.timeouts import STAGGER_S
+from orchestrator.core.text import MOST, few, one_per_line, with_advice
+from orchestrator.core.timeouts import SLOW_REMEDY, STAGGER_S
 from orchestrator.errors import (
     HaltedError,
     LockedError,
@@ -152,6 +152,12 @@ def is_plain(step: Step) -> bool:
     return isinstance(step.act, Exec | Script)
 
 
+def is_optional(step: Step) -> bool:
+    """Whether the next steps of its host run even if it fails."""
+    name = step_name(step.name)
+    return name is not None and name.is_optional
+
+
 def starts_outage(step: Step) -> bool:
     name = step_name(step.name)
     return name is not None and name.starts_outage
@@ -174,7 +180,8 @@ def failure_of(phase: PhaseName, failures: Sequence[StepEnd], run: str) -> Orche
     if phase is PhaseName.START and not lost and any(end.is_unproven for end in failures):
         return _unproven(text, run)
     silent = [host for end in failures for host in end.silent]
-    return _after_hooks(text, failures, run) or _halted(phase, text, run, silent)
+    slow = [host for end in failures for host in end.slow]
+    return _after_hooks(text, failures, run) or _halted(phase, text, run, silent, slow)
 
 
 def _after_hooks(text: str, failures: Sequence[StepEnd], run: str) -> HaltedError | None:
@@ -199,15 +206,31 @@ def shut(phase: PhaseName, verdict: Verdict, run: str) -> OrchestratorError:
     text = one_per_line(phase, [f"{host}: {reason}" for host, reason in verdict.reasons.items()])
     if phase is PhaseName.START and verdict.answer is not Answer.UNKNOWN:
         return _unproven(text, run)
-    return _halted(phase, text, run, verdict.silent)
+    return _halted(phase, text, run, verdict.silent, verdict.slow)
 
 
-def _halted(phase: PhaseName, text: str, run: str, silent: Sequence[str]) -> HaltedError:
-    """The error for a run that can be resumed; for silent masters, with the way on without them."""
-    if silent and phase not in (PhaseName.WORKERS, PhaseName.RELEASE):
-        flags = " ".join(f"--without {host}" for host in dict.fromkeys(silent))
+def _halted(phase: PhaseName, text: str, run: str, silent: Sequence[str], slow: Sequence[str]) -> HaltedError:
+    """The error for a run that can be resumed; for unreachable hosts, with the way on without them."""
+    flags = " ".join(f"--without {host}" for host in dict.fromkeys(silent) if host not in slow)
+    if slow:
+        text = with_advice(text, SLOW_REMEDY)
+    if flags and phase is not PhaseName.RELEASE:
         text = with_advice(text, f"`resume` continues when all answer; if one is lost for good, add {flags}")
     return HaltedError(text, resume(run))
+
+
+def failure_of_workers(failures: Sequence[StepEnd], plan: Plan, *, is_resumed: bool) -> HaltedError:
+    """The error for hosts that failed in phase workers. A worker that is unreachable in a second attempt, too, is
+    skipped by the next command: `restart-workers` can restart it if it ever comes back."""
+    text = one_per_line(PhaseName.WORKERS, few([str(end) for end in failures]))
+    workers = {host.name for host in plan.inventory.workers}
+    failed = [end for end in failures if end.step.host in workers]
+    if failed:
+        flags = " ".join(f"--without {end.step.host}" for end in failed[:MOST])
+        text = with_advice(text, f"`resume` tries again; to skip a worker that is gone for good, add {flags}")
+    skipped = [host.name for host in plan.inventory.skipped]
+    skipped += [end.step.host for end in failed if is_resumed and end.answer is Answer.UNKNOWN]
+    return HaltedError(text, resume(plan.run, *(word for host in skipped for word in ("--without", host))))
 
 
 def resume(run: str, *flags: str) -> NextStep:
@@ -216,4 +239,4 @@ def resume(run: str, *flags: str) -> NextStep:
 
 
 def _unproven(text: str, run: str) -> UnprovenError:
-    return UnprovenError(with_advice(text, "`resume` checks again, `rollback` returns to the old data"), resume(run))
+    return UnprovenError(with_advice(text, "`resume` checks again; `status` shows the other ways"), resume(run))

@@ -2,17 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
 from orchestrator.core.model.outcome import Answer, Ended, Outcome, Verdict
 from orchestrator.core.model.plan import Step
+from orchestrator.errors import NextStep
 
 
 @dataclass(frozen=True, slots=True)
 class StepEnd:
     """How a step ended. ``outcome`` is its act's, None if the act did not run. ``silent`` are the hosts that did not
-    answer: a look of this step may ask others than its own."""
+    answer: a look of this step may ask others than its own. ``slow`` are those of them that are reachable.
+    ``is_repeat``: an earlier attempt has already run the act."""
 
     step: Step
     ok: bool
@@ -20,12 +22,16 @@ class StepEnd:
     reason: str = ""
     outcome: Outcome | None = None
     silent: tuple[str, ...] = ()
+    slow: tuple[str, ...] = ()
+    is_repeat: bool = False
 
     @classmethod
     def refused(cls, step: Step, verdict: Verdict, outcome: Outcome | None = None) -> StepEnd:
         """The end of a step that a look has refused."""
         reasons = (why if host == step.host else f"{host}: {why}" for host, why in verdict.reasons.items())
-        return cls(step, False, verdict.answer, "; ".join(dict.fromkeys(reasons)), outcome, verdict.silent)
+        return cls(
+            step, False, verdict.answer, "; ".join(dict.fromkeys(reasons)), outcome, verdict.silent, verdict.slow
+        )
 
     @classmethod
     def failed(cls, step: Step, outcome: Outcome) -> StepEnd:
@@ -52,11 +58,14 @@ class StepEnd:
 @dataclass(slots=True)
 class Result:
     """The result of a finished run. Moments are seconds of the coordinator's clock. ``old_pods`` are pods by host that
-    are older than the restored cluster and watch it with old revisions."""
+    are older than the restored cluster and watch it with old revisions. ``next_step`` goes on after failed workers.
+    ``down`` is what is still down, by host."""
 
     proof: dict[str, str] = field(default_factory=dict)
     failed_workers: tuple[str, ...] = ()
     old_pods: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    next_step: NextStep | None = None
+    down: Mapping[str, Sequence[str]] = field(default_factory=dict)
     stopped_at_s: float | None = None
     up_at_s: float | None = None
     etcd_down_at_s: float | None = None
@@ -66,8 +75,8 @@ class Result:
 
     @property
     def outage_s(self) -> float | None:
-        """Seconds from the first stopped service until every API server is ready, or if none is asked, every member is
-        proven; without pauses. None if nothing stopped."""
+        """Seconds from the first stopped service until every API server is ready and the controllers run, or if none
+        is asked, every member is proven; without pauses. None if nothing stopped."""
         if self.stopped_at_s is None or self.up_at_s is None:
             return None
         return self.up_at_s - self.stopped_at_s - self.paused_s

@@ -9,7 +9,7 @@ from enum import StrEnum
 from orchestrator.core.model.hooks import LocalHook
 from orchestrator.core.model.outcome import ActState
 from orchestrator.core.model.plan import Phase, Plan, Push, Step
-from orchestrator.core.model.step_name import PhaseName
+from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.runs.late import FREEING, can_wait, first_by_quorum, late_masters, missed_phases, next_phase
 from orchestrator.core.runs.markers import Records
 from orchestrator.core.runs.phases import open_phase
@@ -41,12 +41,38 @@ class PhaseState:
 
 
 def is_released(plan: Plan, records: Records) -> bool:
-    """Whether the run is complete: its last step on each master has released that master."""
+    """Whether the run is complete: its last step has released each master that knows the run.
+
+    A master that was replaced since has no markers. One that does not answer counts neither way: if it still has the
+    run's claim, the run is open again when it answers.
+    """
     release = plan.phase(PhaseName.RELEASE)
-    freeing = [step for step in (release.steps if release else ()) if step.name in FREEING]
+    steps = release.steps if release else ()
+    freeing = [step for step in steps if step.name in FREEING and records.get(step.host)]
     return bool(freeing) and all(
-        any(it.step == step.name and it.exit_code == 0 for it in records.get(step.host, ())) for step in freeing
+        any(record.step == step.name and record.exit_code == 0 for record in records[step.host]) for step in freeing
     )
+
+
+def blank_masters(plan: Plan, records: Records) -> tuple[str, ...]:
+    """The masters that answer and have no trace of the run's claim."""
+    asked = [host for host in plan.masters if host in records]
+    return tuple(host for host in asked if all(record.step != StepName.CLAIM_TAKE for record in records[host]))
+
+
+def replaced_masters(plan: Plan, records: Records) -> tuple[str, ...]:
+    """The masters without a trace of the run, if most masters say that it has started them all.
+
+    A minority could have made up its markers. A late master was never started, so its data may be the old data.
+    """
+    blank = blank_masters(plan, records)
+    others = [host for host in plan.masters if host in records and host not in blank]
+    api = plan.phase(PhaseName.API)
+    last = [step for step in (api.steps if api else ()) if step.host in others]
+    is_through = bool(last) and all(judge_past(step, records[step.host]) is Before.DONE for step in last)
+    if 2 * len(others) <= len(plan.masters) or not (is_through or is_released(plan, records)):
+        return ()
+    return tuple(host for host in blank if host not in late_masters(plan, records))
 
 
 def phase_states(plan: Plan, records: Records) -> tuple[PhaseState, ...]:
@@ -55,7 +81,7 @@ def phase_states(plan: Plan, records: Records) -> tuple[PhaseState, ...]:
     A phase begins only after the barrier of the previous phase, so all phases before the open one are done, except
     on late masters. A phase without steps counts as left until a later one has begun.
     """
-    now = next_phase(plan, records)
+    now = len(plan.phases) if is_released(plan, records) else next_phase(plan, records)
     missed = {phase.name: _present(phase, records) for phase in missed_phases(plan, records)}
     return tuple(
         _past(phase, missed.get(phase.name)) if index < now else _present(phase, records if index == now else {})
@@ -108,9 +134,11 @@ def forgotten(plan: Plan, records: Records, unasked: Collection[str] = ()) -> di
 
     A phase begins only after the barrier of the previous phase. If a marker of an earlier phase is missing, the host
     was reinstalled or reset to an older state, or its state folder was removed. Or a host has made up the markers of a
-    later phase, so the text names those that have them. A late master has none from its own last phase on.
+    later phase, so the text names those that have them. A late master has none from its own last phase on. A master
+    that was replaced after the restore was proven needs none: the remaining steps do not depend on its data.
     """
-    asked, late = set(plan.masters) - set(unasked), late_masters(plan, records)
+    asked = set(plan.masters) - set(unasked) - set(replaced_masters(plan, records))
+    late = late_masters(plan, records)
     reached = {host: open_phase(plan, its) for host, its in records.items()}
     first, last = first_by_quorum(plan), max(reached.values(), default=0)
     furthest = listed([host for host, index in reached.items() if index == last])

@@ -107,7 +107,8 @@ def spans(events: Iterable[Event]) -> tuple[Span, ...]:
 def outage(plan: Plan, events: Iterable[Event]) -> Outage | None:
     """The outage of a run; None if it has stopped nothing.
 
-    It ends with the barrier that sees every API server ready, or if none is asked, every member proven.
+    It ends with the barrier that sees every API server ready and the controllers running, or if none is asked, every
+    member proven.
     """
     api = plan.phase(PhaseName.API)
     last = PhaseName.API if api and api.barrier else PhaseName.START

@@ -36,7 +36,7 @@ def checked(failure: Failure, *, all_must_answer: bool) -> Checked:
     opened: dict[str, Remote | Output] = {
         "master-1": cast(Remote, Recorded()),
         "master-2": Output(None, failure=failure, detail="no route"),
-        "worker-1": Output(None, failure=Failure.TIMEOUT, detail="no answer in time"),
+        "worker-1": Output(None, failure=Failure.UNREACHABLE, detail="no answer in time"),
     }
     cluster = Cluster(inventory(2, 1), KUBLR, scripts(), opened, SystemClock(), cast(Reporter, Quiet()))
     return asyncio.run(check(cluster, None, frozenset(), all_must_answer=all_must_answer))
@@ -51,6 +51,17 @@ def test_a_silent_master_hides_nothing(failure: Failure, error: type[Orchestrato
     assert ("master-1", "clock") in names  # recorded long ago: what the others say is still checked
     with pytest.raises(error):
         found.seen.refuse_silent(inventory(2, 1))
+
+
+def test_a_slow_master_has_its_own_finding() -> None:
+    (finding,) = (
+        found for found in checked(Failure.TIMEOUT, all_must_answer=False).findings if found.host == "master-2"
+    )
+    assert (finding.name, "--host-timeout" in finding.remedy, "--without" in finding.remedy) == (
+        "slow-host",
+        True,
+        False,
+    )
 
 
 def test_a_plan_needs_every_master() -> None:

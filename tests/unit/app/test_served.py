@@ -8,12 +8,13 @@ from dataclasses import dataclass, field
 from typing import cast
 
 from orchestrator.adapters.clock import SystemClock
+from orchestrator.adapters.screen.reporters import QuietReporter
 from orchestrator.app.cluster import Cluster
 from orchestrator.app.served import ask_api_servers
 from orchestrator.core.model.outcome import Command, Failure, Output
 from orchestrator.core.proof.api_answers import ApiAnswers
 from orchestrator.distros import KUBLR
-from orchestrator.ports import Remote, Reporter
+from orchestrator.ports import Remote
 from tests.facts_text import facts_text
 from tests.unit.builders import inventory, plan, scripts
 
@@ -62,11 +63,6 @@ class Clock:
         self.now += seconds
 
 
-class Quiet:
-    def note(self, _: str) -> None:
-        """Says nothing."""
-
-
 @dataclass
 class Fakes:
     host: Waking = field(default_factory=Waking)
@@ -80,7 +76,7 @@ class Fakes:
             scripts=scripts(),
             opened=opened,
             clock=cast(SystemClock, self.clock),
-            reporter=cast(Reporter, Quiet()),
+            reporter=QuietReporter(),
         )
         return asyncio.run(ask_api_servers(cluster, plan(), {}, wait_s))
 

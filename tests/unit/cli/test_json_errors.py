@@ -51,6 +51,7 @@ def test_every_command_prints_its_failure(path: list[str], typed: Type, tmp_path
         "details": "",
         "next": next((it for words, it in other.items() if words in document["error"]), f"ls -l {missing}"),
         "exit_code": 64,
+        "down": {},
     }
     assert code == 64
     assert err.endswith(f"error: {document['error']}\nnext: {document['next']}\n")

@@ -6,7 +6,7 @@ import ast
 import re
 import shlex
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
@@ -24,17 +24,32 @@ VARIABLE = {
     "following": ("abort", "resume", "rollback"),
     "command": ("abort", "finish", "resume", "rollback"),
     "kind": tuple(COMMANDS),
-    "way_back": ("abort", "rollback"),
+    "'abort' if plan.kind == 'put-back' else 'unlock'": ("abort", "unlock"),
+    "found.kind": ("rollback",),
     "undoing.kind": tuple(COMMANDS),
 }
 """What a command's name can be, where it is no literal."""
 SPREAD = {
     "options": ("--snapshot", "backup.db"),
-    "flags": ("--volumes-done",),
+    "flags": ("--without", "m3"),
     "gone": ("--without", "m2", "--without", "m3"),
     "without_options(plan)": ("--without", "m3"),
+    "plan_options": ("--strategy", "manual"),
+    "manual": ("--strategy", "manual"),
+    "named": ("r1",),
     "secret": ("--identity", "key.txt"),
-    "extra": ("--override", "clock", "--without", "m3", "--strategy", "manual", "--etcdutl", "etcdutl"),
+    "extra": (
+        "--snapshot",
+        "backup.db",
+        "--override",
+        "clock",
+        "--without",
+        "m3",
+        "--strategy",
+        "manual",
+        "--etcdutl",
+        "etcdutl",
+    ),
     "command.split()": ("orchestrator", "plan"),
     "shlex.split(worst.next)": ("orchestrator", "check", "-i", "prod.yml"),
     "shown": ("describe", "node", "worker-1"),
@@ -42,6 +57,7 @@ SPREAD = {
 """What an unpacked list can hold."""
 
 OF = {
+    "--take-over": ("restore -i prod.yml --snapshot backup.db", "plan -i prod.yml --snapshot backup.db"),
     "": ("restore -i prod.yml --snapshot backup.db",),
     "--scheduler": ("fleet verify fleet.yml --scheduler tcp://10.0.0.5:8786",),
 }
@@ -106,6 +122,8 @@ def step(found: Found) -> NextStep:
 
 @pytest.mark.parametrize("found", FOUND, ids=lambda it: f"{it.where} {' '.join(it.words)}")
 def test_a_next_step_runs_as_printed(found: Found) -> None:
+    if found.words[:1] == ("--host-timeout",):
+        found = replace(found, words=("--host-timeout", "300"))
     if found.maker == "again":
         for command in OF.get(
             "".join(found.words[:1]), ("restore -i prod.yml --snapshot backup.db", "apply restore.plan")

@@ -12,7 +12,7 @@ from orchestrator.core.report.outlook import Outlook, outlook
 from orchestrator.core.runs.timeline import Outage
 from tests.unit import builders
 
-PLAN = builders.plan()
+PLAN = builders.plan(views=builders.masters(quorum=True))
 DOWN = Outage(began_s=1000.0)
 BEFORE, PAST = "before the point of no return", "past the point of no return"
 

@@ -42,7 +42,7 @@ def test_result_has_at_most_nine_lines(printed: Printed) -> None:
     text = printed(print_result, plan, result, 251.0, "prod-1.yml", width=200)
     assert len(text.splitlines()) == 9
     assert "hosts file  this run's lines stay on master-1, master-2, master-3" in text
-    assert "28s, from the first service stopped to the last API server ready (11s without etcd, 2s of it " in text
+    assert "28s, from the first service stopped until the API servers are ready and the controllers run (11s " in text
     assert "30s for the persistent volumes not counted" in text
     assert "failed: worker-2; the watches of hosts that are not restarted are stale" in text
     assert f"next        orchestrator resume -i prod-1.yml {plan.run}\n" in text

@@ -5,13 +5,15 @@ from __future__ import annotations
 from typing import Any
 
 from orchestrator.core.model.outcome import ActRecord, ActState
+from orchestrator.core.plans.undo.rollback import check_rollback
 from orchestrator.core.report.runs import left_lines, outcome, run_rows, runs_json
-from orchestrator.core.runs.past import Seen, past_runs
+from orchestrator.core.runs.past import Seen, finished_with, past_runs
 from orchestrator.core.runs.timeline import moment
 from tests.unit import builders
 
-PLAN = builders.plan()
-RELEASED = dict.fromkeys(PLAN.masters, (ActRecord("release.claim", 1, ActState.ENDED, 0),))
+PLAN = builders.plan(views=builders.masters(quorum=True))
+DONE = tuple(ActRecord(step, 1, ActState.ENDED, 0) for step in ("claim.take", "start.lift", "release.claim"))
+RELEASED = dict.fromkeys(PLAN.masters, DONE)
 
 
 def seen(run: str, records: Any = RELEASED, undone_by: str = "", **changed: Any) -> Seen:
@@ -23,6 +25,30 @@ def test_only_the_newest_restore_can_be_rolled_back() -> None:
     assert (new.can, old.can) == (("rollback", "finish"), ("finish",))
 
 
+def test_rollback_of_a_superseded_restore_names_the_later_ones() -> None:
+    *_, old = past_runs((seen("r3"), seen("r2"), seen("r1")))
+    (finding,) = check_rollback(old.plan, old.superseded_by)
+    assert (finding.name, finding.can_override) == ("superseded", True)
+    assert "r2, r3" in finding.what
+    assert "roll back run r3 first" in finding.remedy
+
+
+def test_a_restore_that_was_rolled_back_supersedes_nothing() -> None:
+    *_, old = past_runs((seen("r3", kind="rollback", undoes="r2"), seen("r2", undone_by="r3"), seen("r1")))
+    assert (old.superseded_by, old.can) == ((), ("rollback", "finish"))
+
+
+def test_no_rollback_is_offered_onto_data_without_a_quorum() -> None:
+    (run,) = past_runs((Seen(builders.plan(), RELEASED),))
+    assert run.can == ("finish",)
+    assert [finding.name for finding in check_rollback(run.plan, ())] == ["old-quorum"]
+
+
+def test_a_run_stays_complete_after_masters_are_replaced() -> None:
+    (run,) = past_runs((seen("r1", {"master-1": DONE, "master-2": (), "master-3": ()}),))
+    assert (outcome(run), run.can) == ("complete", ("finish",))
+
+
 def test_a_finished_run_keeps_nothing() -> None:
     _, restore = past_runs((seen("r2", kind="finish", undoes="r1"), seen("r1")))
     assert (restore.can, outcome(restore)) == ((), "complete, finished by r2")
@@ -32,6 +58,13 @@ def test_a_run_that_was_undone() -> None:
     back, restore = past_runs((seen("r2", kind="rollback", undoes="r1"), seen("r1", undone_by="r2")))
     assert (restore.can, outcome(restore)) == ((), "undone by r2")
     assert back.can == ("finish",)
+
+
+def test_finish_sweeps_earlier_undos_but_no_restore_that_could_be_rolled_back() -> None:
+    runs = past_runs((seen("r4"), seen("r3", kind="rollback", undoes="r2"), seen("r2", undone_by="r3"), seen("r1")))
+    assert finished_with(runs[0], runs, sweeps=True) == ("r3", "r2")
+    assert finished_with(runs[0], runs, sweeps=False) == ()
+    assert finished_with(runs[1], runs, sweeps=False) == ("r2",)
 
 
 def test_a_run_that_did_not_get_through_says_where_it_stopped() -> None:

@@ -170,7 +170,7 @@ def test_what_failures_amount_to(
     found = failure_of(phase, failures, "r1")
     assert (type(found), found.exit_code) == (error, code)
     assert found.message.startswith(one_per_line(phase, [f"{end.step.id}: {end.reason}" for end in failures]))
-    assert ("`rollback`" in found.message) is (code == 20)
+    assert ("`status` shows the other ways" in found.message) is (code == 20)
     assert found.next_step == (ours("status") if code == 11 else ours("resume", "r1"))
 
 
@@ -187,7 +187,7 @@ def test_what_a_shut_barrier_amounts_to(phase: PhaseName, answer: Answer, code: 
     found = shut(phase, Verdict(answer, {"master-2": "no quorum"}), "r1")
     assert (found.exit_code, found.next_step) == (code, ours("resume", "r1"))
     assert found.message.startswith(f"{phase}: master-2: no quorum")
-    assert ("`rollback`" in found.message) is (code == 20)
+    assert ("`status` shows the other ways" in found.message) is (code == 20)
 
 
 # --- Where a run goes on --------------------------------------------------------------------------------

@@ -1,0 +1,34 @@
+"""What is still down because of a run, in words."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+
+from orchestrator.core.report.findings import by_words
+from orchestrator.core.runs.down import Component
+from orchestrator.core.text import listed
+
+DOWN_LABEL = "still down"
+_NAMES: Mapping[str, str] = {
+    Component.ETCD: "etcd",
+    Component.API_SERVER: "API server",
+    Component.CONTROLLERS: "controller-manager, scheduler",
+}
+
+
+def down_lines(down: Mapping[str, Sequence[str]]) -> tuple[str, ...]:
+    """Return one line for each group of hosts on which the same components are down."""
+    groups = by_words((host, _words(components)) for host, components in down.items())
+    return tuple(f"{listed(hosts)}: {words}" for words, hosts in groups.items())
+
+
+def down_json(down: Mapping[str, Sequence[str]] | None) -> dict[str, tuple[Component, ...]]:
+    """Return the value of the key `down` in JSON documents."""
+    return {host: tuple(map(Component, components)) for host, components in (down or {}).items()}
+
+
+def _words(components: Sequence[str]) -> str:
+    if Component.UNKNOWN in components:
+        return "unknown (no answer); the run may have stopped etcd, the API server and the controllers"
+    names = ", ".join(name for component, name in _NAMES.items() if component in components)
+    return names or "nothing yet, but the services are held: they would not start after a reboot"

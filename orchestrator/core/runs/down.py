@@ -1,0 +1,95 @@
+"""What a run has stopped and not started again, derived from its plan and its markers."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from enum import StrEnum
+
+from orchestrator.core.model.call import Script
+from orchestrator.core.model.outcome import ActRecord, ActState
+from orchestrator.core.model.plan import Plan, Step
+from orchestrator.core.model.step_name import PhaseName, StepName, phase_of, step_name
+from orchestrator.core.runs.late import marker_of
+from orchestrator.core.runs.markers import Records
+from orchestrator.core.runs.progress import Before, judge_past
+
+
+class Component(StrEnum):
+    """Something on a host that is not in service because of a run."""
+
+    ETCD = "etcd"
+    API_SERVER = "api-server"
+    CONTROLLERS = "controllers"
+    HOLD = "hold"  # the services may still run, but would not start again
+    UNKNOWN = "unknown"  # the host does not answer, and the run has begun to stop others
+
+
+Down = Mapping[str, tuple[Component, ...]]
+"""The components that are down, by host. A host that is in service is not listed."""
+
+_STARTS_ETCD = (StepName.START_SERVICES, StepName.API_SERVICES, StepName.START_ADMIT, StepName.API_ADMIT)
+_STARTS_API = (*_STARTS_ETCD, StepName.API_START)
+_STARTED_BY = {
+    Component.ETCD: _STARTS_ETCD,
+    Component.API_SERVER: _STARTS_API,
+    Component.CONTROLLERS: (*_STARTS_API, StepName.API_CONTROLLERS, StepName.RELEASE_START),
+    Component.HOLD: (StepName.START_LIFT, StepName.API_LIFT),
+}
+"""The last of these steps that a host has in the plan starts the component there."""
+
+
+def still_down(plan: Plan, records: Records, before: Down | None = None) -> Down:
+    """Find what is down. ``before`` is what the run that this one undoes, or takes over, has left down.
+
+    A step that has begun to stop something counts as having stopped it; only a completed step starts it again.
+    """
+    before = before or {}
+    steps: dict[str, list[Step]] = {host.name: [] for host in plan.inventory.stopped}
+    for step in (step for phase in plan.phases for step in phase.steps if step.host in steps):
+        steps[step.host].append(step)
+    down = {
+        host: _on_host(steps[host], records[host], before.get(host, ()), is_master=host in plan.masters)
+        for host in steps
+        if host in records
+    }
+    for host in steps.keys() - records.keys():
+        is_stopped_too = any(step.name == StepName.STOP_HOLD for step in steps[host]) and any(down.values())
+        if host in before or is_stopped_too or _was_left_behind(host, records):
+            down[host] = (Component.UNKNOWN,)
+    return {host: down[host] for host in steps if down.get(host)}
+
+
+def _was_left_behind(host: str, records: Records) -> bool:
+    return any(record.step == marker_of(host) for markers in records.values() for record in markers)
+
+
+def _on_host(
+    steps: Sequence[Step], records: Sequence[ActRecord], before: Sequence[Component], *, is_master: bool
+) -> tuple[Component, ...]:
+    stopped = {*before, *_stopped(steps, records, is_master=is_master)}
+    if Component.UNKNOWN in stopped:  # the host answers again, but what the earlier run did there is still unknown
+        stopped = {*stopped, *_STARTED_BY}
+    return tuple(part for part, names in _STARTED_BY.items() if part in stopped and not _has_run(names, steps, records))
+
+
+def _stopped(steps: Sequence[Step], records: Sequence[ActRecord], *, is_master: bool) -> Iterator[Component]:
+    has_api_server = any(
+        step.name == StepName.STOP_PROCESSES and isinstance(step.act, Script) and step.act.values.get("port")
+        for step in steps
+    )
+    for record in records:
+        name = step_name(record.step)
+        if name is None or record.state is ActState.WAITING:
+            continue
+        if name is StepName.STOP_HOLD:
+            yield Component.HOLD
+        elif phase_of(name) is PhaseName.STOP and has_api_server:
+            yield from (Component.API_SERVER, Component.CONTROLLERS)
+        elif phase_of(name) is PhaseName.DOWN and is_master:
+            yield Component.ETCD
+
+
+def _has_run(names: Sequence[StepName], steps: Sequence[Step], records: Sequence[ActRecord]) -> bool:
+    """Return whether the last step with one of these names is done. One that was found done has no marker."""
+    last = max((index for index, step in enumerate(steps) if step.name in names), default=len(steps))
+    return any(judge_past(step, records) is Before.DONE for step in steps[last:])

@@ -1,0 +1,107 @@
+"""The command that leads to a serving cluster if `resume` cannot: abort, rollback, unlock, or a new restore."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+
+from orchestrator.core.model.hooks import Hook, LocalHook
+from orchestrator.core.model.outcome import Answer, Verdict
+from orchestrator.core.model.plan import Phase, Plan, Push
+from orchestrator.core.model.step_name import PhaseName
+from orchestrator.core.runs.late import without_options
+from orchestrator.core.runs.markers import Records
+from orchestrator.core.runs.progress import Before, judge_past
+from orchestrator.core.runs.result import StepEnd
+from orchestrator.core.text import with_advice
+from orchestrator.errors import NextStep, OrchestratorError, ours
+
+_MEANINGS = {
+    "abort": "`abort` gives the run up, and starts the masters on their old data",
+    "rollback": "`rollback` puts the old data back",
+    "restore": "a new restore can take over from this run",
+    "unlock": "`unlock` gives the run up, and frees the masters",
+}
+
+
+def way_out(plan: Plan, phase: PhaseName, avoid: Collection[str] = ()) -> NextStep:
+    """Return the command that ends a run which is stuck in that phase. ``avoid`` are masters that may lack its
+    files."""
+    names = [each.name for each in plan.phases]
+    if plan.kind == "restore" and not plan.undoes:
+        if PhaseName.START not in names[: names.index(phase) + 1]:
+            return ours("abort", plan.run, *without_options(plan))
+        if plan.had_quorum and not avoid:
+            return ours("rollback", plan.run, *without_options(plan))
+    if plan.kind == "restore" or (plan.kind in ("abort", "rollback") and PhaseName.START in names):
+        return take_over(plan, phase, avoid)
+    return ours("abort" if plan.kind == "put-back" else "unlock", plan.run, *without_options(plan))
+
+
+def take_over(plan: Plan, phase: PhaseName, avoid: Collection[str] = ()) -> NextStep:
+    """Return the restore that takes over from a run. It reads a master's copy of the snapshot: any laptop has that."""
+    masters = plan.inventory.masters
+    host = next((master for master in masters if master.name not in avoid), masters[0])
+    snapshot = f"{host.name}:{host.paths.state}/{plan.undoes if plan.is_undo else plan.run}/snapshot.db"
+    is_staged = plan.is_undo or phase not in (PhaseName.CLAIM, PhaseName.SAFEGUARD, PhaseName.STAGE, PhaseName.RESOLVE)
+    options = ["--snapshot", snapshot if is_staged else plan.snapshot_path, "--take-over", plan.run]
+    options += without_options(plan)
+    options += [word for member in plan.inventory.gone for word in ("--gone", member)]
+    options += [word for name in plan.overrides if not plan.is_undo for word in ("--override", name)]
+    if plan.kind == "restore" or plan.inventory.left_out:  # the vendor's agent has had its turn, or needs a majority
+        options += ["--strategy", "manual"]
+    return ours("restore", *options)
+
+
+def with_way_out(error: OrchestratorError, plan: Plan, phase: PhaseName) -> OrchestratorError:
+    """Return the error with the way out as its next step, for a failure that repeating the run has not fixed."""
+    command = way_out(plan, phase)
+    advice = f"if you cannot remove the cause and `resume`, {_MEANINGS[command.words[0]]}"
+    return type(error)(with_advice(error.message, advice), command)
+
+
+def steps_are_stuck(plan: Plan, phase: Phase, failed: Sequence[StepEnd]) -> bool:
+    """Decide whether another `resume` is pointless after these steps have failed. A hook is the operator's to judge."""
+    if any(end.answer is Answer.UNKNOWN or isinstance(end.step.act, Hook | LocalHook) for end in failed):
+        return False
+    is_wrong = any(end.answer is Answer.WRONG for end in failed)
+    hosts = {end.step.host for end in failed}
+    if phase.name is PhaseName.START and all(end.outcome is None for end in failed):
+        is_wrong = True  # what the start requires has changed since the commit
+    return _is_dead_end(plan, phase.name, hosts, is_wrong=is_wrong, is_repeat=any(end.is_repeat for end in failed))
+
+
+def barrier_is_stuck(plan: Plan, phase: Phase, verdict: Verdict, earlier: Records) -> bool:
+    """Decide whether another `resume` is pointless after a barrier stayed shut. ``earlier``: markers before the
+    attempt."""
+    if verdict.answer is Answer.UNKNOWN:
+        return False
+    is_repeat = any(earlier.values()) and all(
+        judge_past(step, earlier.get(step.host, ())) is Before.DONE or step.done_if or isinstance(step.act, Push)
+        for step in phase.steps
+    )
+    return _is_dead_end(plan, phase.name, verdict.reasons, is_wrong=verdict.answer is Answer.WRONG, is_repeat=is_repeat)
+
+
+def _is_dead_end(plan: Plan, phase: PhaseName, failed: Collection[str], *, is_wrong: bool, is_repeat: bool) -> bool:
+    """Decide whether another `resume` is pointless, after hosts that answer have failed in a phase.
+
+    Args:
+        plan: The run's plan.
+        phase: The phase that has failed.
+        failed: The hosts that have failed.
+        is_wrong: A probe has found a state that waiting cannot change.
+        is_repeat: An earlier attempt has already tried what failed.
+    """
+    if plan.kind not in ("restore", "abort", "rollback"):
+        return is_wrong or is_repeat
+    if phase in (PhaseName.CLAIM, PhaseName.WORKERS, PhaseName.RELEASE):
+        return False  # the cluster is as before, or serves
+    if is_wrong:
+        return True
+    if phase is PhaseName.START:  # the barrier has waited for ten minutes, and an undo has no snapshot to start from
+        return (is_repeat or plan.is_undo) and 2 * len(failed) >= len(plan.masters)
+    if phase is PhaseName.API:  # as long as one API server is ready, the cluster serves
+        api = plan.phase(phase)
+        awaited = {look.host for look in api.barrier.looks} if api and api.barrier else set()
+        return is_repeat and awaited <= set(failed)
+    return is_repeat

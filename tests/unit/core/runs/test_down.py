@@ -1,0 +1,86 @@
+"""What a run has left down, and the command that leads out of a run that cannot finish."""
+
+import pytest
+
+from orchestrator.core.hosts.etcd_tools import Tool, ToolPlace
+from orchestrator.core.model.outcome import ActRecord, ActState
+from orchestrator.core.model.step_name import PhaseName
+from orchestrator.core.plans.master import masters_of
+from orchestrator.core.plans.restore import Restore, strategy_of
+from orchestrator.core.report.down import down_lines
+from orchestrator.core.runs.down import still_down
+from orchestrator.core.runs.late import why_not_late
+from orchestrator.core.runs.way_out import way_out
+from orchestrator.distros import KUBEADM
+from orchestrator.etcd.details import Bump
+from tests.unit.builders import LAPTOP, RUN, altered, inventory, masters, plan, self_contained, snapshot_facts
+
+TOOL = Tool(ToolPlace.HOST, "/usr/local/bin/etcdutl", "3.5.21")
+VIEWS = {name: altered(self_contained(view), tools=(TOOL,)) for name, view in masters(quorum=True).items()}
+
+
+def kubeadm_plan():
+    strategy = strategy_of("manual", snapshot_facts(), masters_of(inventory(), VIEWS, RUN), KUBEADM, RUN)
+    phases = Restore(inventory(), VIEWS, KUBEADM, strategy, RUN, LAPTOP).phases()
+    return plan(views=VIEWS, strategy="manual").model_copy(update={"phases": phases})
+
+
+def done_until(made, last):
+    """Return the markers of masters that have done all steps up to the one named ``last``."""
+    records = {}
+    for host in made.masters:
+        names = [step.name for phase in made.phases for step in phase.steps if step.host == host]
+        records[host] = [ActRecord(name, 1, ActState.ENDED, 0) for name in names[: names.index(last) + 1]]
+    return records
+
+
+@pytest.mark.parametrize(
+    ("last", "down"),
+    [
+        ("stage.restore", ()),
+        ("stop.hold", ("hold",)),
+        ("stop.pods", ("api-server", "controllers", "hold")),
+        ("commit.place", ("etcd", "api-server", "controllers", "hold")),
+        ("start.services", ("etcd", "api-server", "controllers")),
+        ("start.admit", ("api-server", "controllers")),
+        ("api.wait", ("controllers",)),
+        ("api.controllers", ()),
+    ],
+)
+def test_components_are_down_from_their_stop_to_their_start(last, down):
+    made = kubeadm_plan()
+    assert still_down(made, done_until(made, last)) == (dict.fromkeys(made.masters, down) if down else {})
+
+
+def test_master_that_does_not_answer_is_unknown_not_fine():
+    made = kubeadm_plan()
+    records = done_until(made, "stop.pods")
+    del records["master-3"]
+    assert down_lines(still_down(made, records)) == (
+        "master-1, master-2: API server, controller-manager, scheduler",
+        "master-3: unknown (no answer); the run may have stopped etcd, the API server and the controllers",
+    )
+
+
+def test_what_an_earlier_run_has_stopped_stays_down_until_this_one_starts_it():
+    made, before = kubeadm_plan(), {"master-2": ("controllers",)}
+    assert still_down(made, done_until(made, "claim.take"), before) == before
+    assert still_down(made, done_until(made, "api.controllers"), before) == {}
+
+
+@pytest.mark.parametrize(
+    ("quorum", "phase", "command"),
+    [(False, "commit", "abort"), (True, "start", "rollback"), (False, "start", "restore")],
+)
+def test_way_out_never_leads_onto_data_without_a_quorum(quorum, phase, command):
+    assert way_out(plan(views=masters(quorum=quorum)), PhaseName(phase)).words[0] == command
+
+
+def test_late_is_refused_with_the_true_reason():
+    early = plan(views=VIEWS, strategy="manual", bump=Bump(amount=10**9, revision=10**9 + 48213, hash_kv=1))
+    held = done_until(early, "stop.hold")
+    assert "has not seen every master held" in why_not_late(early, held, ["master-3"])
+    assert why_not_late(early, done_until(early, "stop.processes"), ["master-3"]) == ""
+    assert "not a quorum" in why_not_late(early, held, ["master-2", "master-3"])
+    assert "must be stopped first" in why_not_late(plan(views=VIEWS, strategy="manual"), held, ["master-3"])
+    assert "manual strategy" in why_not_late(plan(), held, ["master-3"])
