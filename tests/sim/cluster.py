@@ -22,7 +22,7 @@ from orchestrator.distros.pair import Pair
 from orchestrator.etcd.details import Bump
 from orchestrator.etcd.snapshot import SnapshotFacts
 from tests.sim.history import OLD, History, to_file
-from tests.sim.host import DB, WAL, SimHost, Vendor
+from tests.sim.host import ARMED, DB, WAL, SimHost, Vendor
 from tests.sim.invariants import SHARING, Witness
 from tests.sim.world import World
 from tests.unit import builders
@@ -77,12 +77,19 @@ class Observed(Pair):
 OBSERVED = Observed(KUBLR.etcd, KUBLR.control, KUBLR.new_master, KUBLR.default_units)
 
 
+def with_data_entries(view: MasterView, host: SimHost) -> MasterView:
+    """Return the view with the restore.db that the host has, if any."""
+    return builders.altered(view, data_entries=("restore.db",)) if host.disk.is_file(ARMED) else view
+
+
 @cache
-def make_plan(inventory: Inventory, run: str, laptop: str = LAPTOP, *, manual: bool = False) -> Plan:
+def make_plan(
+    inventory: Inventory, run: str, laptop: str = LAPTOP, *, manual: bool = False, serves: bool = True
+) -> Plan:
     """Return the plan to restore this cluster. The product's planner makes it. More than three members start one
-    after the other."""
+    after the other. Unless the cluster ``serves``, no member answers."""
     members = len(inventory.masters) + len(inventory.left_out)
-    quorum = 2 * len(inventory.masters) > members
+    quorum = serves and 2 * len(inventory.masters) > members
     resolved = {f"etcd{index}.kublr.local": f"10.20.0.{11 + index}" for index in range(members)}  # by the pod itself
     servers = tuple(f"https://{name}:2379" for name in resolved if members == SHARING)
     views = {

@@ -113,6 +113,12 @@ class SimHost:
         """Return True if the pods of a master run. An API server is one of them."""
         return self.is_master and self.etcd is not None
 
+    @property
+    def was_stopped_by_run(self) -> bool:
+        """Return True if the run that holds the host has begun to stop Docker, and etcd does not run."""
+        steps = f"{STATE}/{self.disk.text(f'{STATE}/hold')}/steps/down.unit.docker"
+        return self.etcd is None and any(path.endswith("/started") for path in self.disk.below(steps))
+
     def known(self) -> History | None:
         """Return the data of this master's member folder, whether etcd runs or not."""
         if self.etcd:

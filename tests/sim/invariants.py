@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.plans.leave_out import leave_out
+from orchestrator.core.runs.down import Component
 from tests.sim.acts import Call
 from tests.sim.history import OLD, RESTORED, History
 from tests.sim.hooks import Ledger
@@ -97,6 +98,17 @@ class Witness:
         self.commands += 1
         if not shown:
             self.accuse(f"it ran what the plan does not show: {' '.join(command)}")
+
+    def command_ends(self, down: Mapping[str, Sequence[str]]) -> None:
+        """Check that a command's last lines name every master that is held, and its etcd if that is stopped."""
+        for host in self._masters:
+            said = down.get(host.name, ())
+            if Component.UNKNOWN in said or not host.answers or not host.disk.is_file(f"{STATE}/hold"):
+                continue
+            if not said:
+                self.accuse(f"{host.name}: a command exits without saying that it is held")
+            elif host.was_stopped_by_run and Component.ETCD not in said:
+                self.accuse(f"{host.name}: a command exits without saying that its etcd is down")
 
     def act_begins(self, host: str, call: Call) -> None:
         """Check that an act runs once per attempt, and that only one run at a time changes the cluster."""

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -12,15 +12,18 @@ from typing import Any, cast
 from orchestrator.adapters.clock import SystemClock
 from orchestrator.adapters.source import BytesSource, RemoteSource
 from orchestrator.app.cluster import Cluster
-from orchestrator.app.history import know_run
-from orchestrator.app.resumable import refuse_forgetful, refuse_too_early, refuse_too_few, refuse_undone
-from orchestrator.app.takeover import await_silence
+from orchestrator.app.down import add_what_is_down, down_in_run
+from orchestrator.app.history import find_run
+from orchestrator.app.resumable import prepare_resume
+from orchestrator.app.running import coordinate
+from orchestrator.app.takeover import find_predecessor, refuse_open_run, take_over_from
 from orchestrator.app.undo import Kind, fenced, plan_undo
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.hooks import LocalHook
 from orchestrator.core.model.outcome import Command, Ended, Outcome
 from orchestrator.core.model.plan import Pause, Plan, Push
 from orchestrator.core.plans.volumes import ANSWER_FLAG
+from orchestrator.core.report.outlook import Outlook, outlook
 from orchestrator.core.runs.result import Result
 from orchestrator.core.text import whole_number
 from orchestrator.engine.coordinator import Coordinator
@@ -29,7 +32,7 @@ from orchestrator.errors import HaltedError, OrchestratorError, ours
 from orchestrator.etcd.frozen import canonical_json
 from orchestrator.ports import Source
 from tests.sim.clock import VirtualClock
-from tests.sim.cluster import OBSERVED, SNAPSHOT_FILE
+from tests.sim.cluster import OBSERVED, SNAPSHOT_FILE, with_data_entries
 from tests.sim.faults import Fate, Faults, Line
 from tests.sim.hooks import LAPTOP, TAKES_S
 from tests.sim.remote import SimRemote
@@ -40,12 +43,13 @@ from tests.unit import builders
 @dataclass(frozen=True, slots=True)
 class Ending:
     """How the work of one laptop ended: done (a result), failed (an error), or dead (neither). ``run`` is the id of the
-    undo that it has planned, if it has planned one."""
+    undo that it has planned, if it has planned one; ``plan`` is what it has carried out."""
 
     line: Line
     result: Result | None = None
     error: OrchestratorError | None = None
     run: str = ""
+    plan: Plan | None = None
 
     @property
     def is_done(self) -> bool:
@@ -55,12 +59,12 @@ class Ending:
 async def restore(world: World, plan: Plan, faults: Faults | None = None) -> Ending:
     """Run a plan for the first time."""
     world.witness.makes(plan)
-    return await _on_a_laptop(world, faults or {}, lambda laptop: laptop.carry_out(plan, 1))
+    return await _on_a_laptop(world, faults or {}, lambda laptop: laptop.begin(plan))
 
 
 async def resume(world: World, run: str, faults: Faults | None = None, answers: frozenset[str] = frozenset()) -> Ending:
     """Resume a run from another laptop: find it on the hosts, and leave out the lost ones."""
-    return await _on_a_laptop(world, faults or {}, lambda laptop: laptop.take_over(run), answers)
+    return await _on_a_laptop(world, faults or {}, lambda laptop: laptop.resume(run), answers)
 
 
 async def gives_word(world: World, run: str, ending: Ending) -> frozenset[str]:
@@ -76,9 +80,24 @@ def never_began(error: OrchestratorError) -> bool:
     return error.message.endswith("on any host") or "has not begun" in error.message
 
 
-async def take_back(world: World, kind: Kind, run: str, faults: Faults | None = None) -> Ending:
+async def take_back(
+    world: World, kind: Kind, run: str | None, faults: Faults | None = None, overrides: frozenset[str] = frozenset()
+) -> Ending:
     """Abort, roll back or finish a run from another laptop."""
-    return await _on_a_laptop(world, faults or {}, lambda laptop: laptop.take_back(kind, run))
+    return await _on_a_laptop(world, faults or {}, lambda laptop: laptop.take_back(kind, run, overrides))
+
+
+async def take_over(world: World, plan: Plan, run: str) -> Ending:
+    """Run a new restore that takes over from that run."""
+    return await _on_a_laptop(world, {}, lambda laptop: laptop.take_over(plan, run))
+
+
+async def status(world: World, run: str) -> Outlook:
+    """Return what `status` says of a run."""
+    cluster = _Laptop(world, Line(), frozenset()).cluster()
+    state = await find_run(cluster, run)
+    plan = await state.plan(cluster)
+    return outlook(plan, state.records, state.claims, state.undone_by, down=await down_in_run(cluster, state, plan))
 
 
 async def _on_a_laptop(
@@ -88,14 +107,14 @@ async def _on_a_laptop(
     answers: frozenset[str] = frozenset(),
 ) -> Ending:
     laptop = _Laptop(world, Line(faults), answers)
-    task = asyncio.ensure_future(work(laptop))
+    task = asyncio.ensure_future(laptop.command(work))
     laptop.line.belongs_to(task)
     try:
-        return Ending(laptop.line, result=await task, run=laptop.run)
+        return Ending(laptop.line, result=await task, run=laptop.run, plan=laptop.plan)
     except asyncio.CancelledError:
         return Ending(laptop.line, run=laptop.run)
     except OrchestratorError as error:
-        return Ending(laptop.line, error=error, run=laptop.run)
+        return Ending(laptop.line, error=error, run=laptop.run, plan=laptop.plan)
     finally:
         laptop.line.hang_up()
 
@@ -106,11 +125,32 @@ class _Laptop:
         self.world = world
         self.line = line
         self.run = ""
+        self.plan: Plan | None = None
         self.answers = answers
         self.remotes = {name: SimRemote(world, host, line) for name, host in world.hosts.items()}
 
-    async def carry_out(self, plan: Plan, attempt: int) -> Result:
+    async def command(self, work: Callable[[_Laptop], Awaitable[Result]]) -> Result:
+        """Run a command as ``cli.session.opened`` does, and check that its end names what is held."""
+        try:
+            result = await work(self)
+        except OrchestratorError as error:
+            await add_what_is_down(self.cluster(), error)
+            self._check_told(error.down)
+            raise
+        self._check_told(result.down)
+        return result
+
+    def _check_told(self, down: Mapping[str, Sequence[str]] | None) -> None:
+        """A laptop that could not ask the hosts says nothing, and a host may lie to it."""
+        if down is not None and self.world.liar is None and not self.line.faults:
+            self.world.witness.command_ends(down)
+
+    async def begin(self, plan: Plan) -> Result:
+        return await self.carry_out(plan, 1)
+
+    async def carry_out(self, plan: Plan, attempt: int, stored: Plan | None = None) -> Result:
         """Run one attempt, as ``app.running.run_plan`` does."""
+        self.plan = plan
         self.line.may_run(plan)
         self.world.witness.allows_late |= bool(self.world.late)
         name = f"{attempt}-{self.world.laptops:06x}"
@@ -121,37 +161,44 @@ class _Laptop:
             clock=VirtualClock(),
             journal=_Paper(),
             reporter=_Silence(self.line),
-            plan_source=BytesSource(canonical_json(plan).encode()),
+            plan_source=BytesSource(canonical_json(stored or plan).encode()),
             open_source=self._open_source,
             ask=self._ask,
             hooks=Hooks(plan, name, self.remotes, VirtualClock(), self._run_here, self.answers),
             late=self.world.late,
         )
         try:
-            return await coordinator.run()
+            return await coordinate(self.cluster(), coordinator)
         finally:
             await self._say_goodbye(plan, name)
 
-    async def take_over(self, run: str) -> Result:
+    async def resume(self, run: str) -> Result:
         """Resume a run, as ``app.running.resume`` does: the hosts know what is done and which attempt is next."""
-        cluster = self._cluster()
-        known = await await_silence(cluster, await know_run(cluster, run))
+        known, plan = await prepare_resume(self.cluster(), run)
         self.world.witness.resumes(known.plan)
-        refuse_undone(known.state)
-        refuse_forgetful(known.plan, known.state, known.cluster.late)
-        refuse_too_few(known.plan, known.state)
-        refuse_too_early(known.plan, known.state, known.cluster.late)
-        return await self.carry_out(known.plan, known.state.newest_attempt + 1)
+        return await self.carry_out(plan, known.state.newest_attempt + 1, known.plan)
 
-    async def take_back(self, kind: Kind, run: str) -> Result:
-        """Plan and run an undo, as `orchestrator abort`, `rollback` and `finish` do after the plan is confirmed."""
-        plan = await fenced(await plan_undo(self._cluster(), kind, run))
+    async def take_over(self, plan: Plan, run: str) -> Result:
+        """Plan and run a restore as `restore --take-over` does; ``plan`` is the same restore without that option."""
+        cluster = self.cluster()
+        predecessor, seen = await find_predecessor(cluster, run), await cluster.observe()
+        await refuse_open_run(cluster, seen, run)
+        views = {name: with_data_entries(view, self.world.hosts[name]) for name, view in seen.views.items()}
+        plan = take_over_from(predecessor, plan, cluster, views)
         self.run = plan.run
         self.world.witness.makes(plan)
         self.world.witness.takes_over(plan, run)
         return await self.carry_out(plan, 1)
 
-    def _cluster(self) -> Cluster:
+    async def take_back(self, kind: Kind, run: str | None, overrides: frozenset[str]) -> Result:
+        """Plan and run an undo, as `orchestrator abort`, `rollback` and `finish` do after the plan is confirmed."""
+        plan = await fenced(await plan_undo(self.cluster(), kind, run, overrides))
+        self.run = plan.run
+        self.world.witness.makes(plan)
+        self.world.witness.takes_over(plan, plan.undoes)
+        return await self.carry_out(plan, 1)
+
+    def cluster(self) -> Cluster:
         return Cluster(
             inventory=self.world.inventory.leave_out(self.world.lost),
             distro=OBSERVED,

@@ -12,7 +12,7 @@ from dataclasses import dataclass, replace
 
 import pytest
 
-from orchestrator.app import history, takeover
+from orchestrator.app import history, resumable, takeover
 from orchestrator.core.inventory.declared import HookPlace, Restart, Volumes
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.hooks import BEGUN, Hook, LocalHook
@@ -29,7 +29,7 @@ from orchestrator.engine.coordinator import Coordinator
 from orchestrator.engine.hooks import Hooks
 from orchestrator.engine.late import Late
 from orchestrator.etcd.ids import ClusterIds, predict_ids
-from tests.sim import acts, laptop, looks, programs, story
+from tests.sim import acts, looks, programs, story
 from tests.sim import manual as sim_manual
 from tests.sim.acts import Call
 from tests.sim.chance import with_late_master
@@ -145,7 +145,7 @@ def leave_failed_hosts_behind(patch: Patch) -> None:
 def call_what_is_given_back_released(patch: Patch) -> None:
     """Record a claim that is given back as released at the end. No check finds that the run's markers are missing."""
     patch.setattr(coordinator, "GIVE_BACK", "release.claim")
-    patch.setattr(laptop, "refuse_forgetful", lambda *_: None)
+    patch.setattr(resumable, "refuse_forgetful", lambda *_: None)
     patch.setattr(coordinator, "forgotten", lambda *_: {})
 
 

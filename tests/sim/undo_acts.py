@@ -21,6 +21,16 @@ async def unschedule(world: World, host: SimHost, call: Call) -> int:
     return 0
 
 
+async def disarm(world: World, host: SimHost, call: Call) -> int:
+    armed = f"{call['data']}/restore.db"
+    if host.disk.text(f"{call.state}/hold") != call.run:
+        call.say("refused: this host is not held")
+        return REFUSED
+    if host.disk.is_file(armed):
+        set_aside(host, armed, call["undone"], call)
+    return 0
+
+
 def set_aside(host: SimHost, armed: str, undone: str, call: Call) -> None:
     aside = f"{armed}.kr-{undone}"
     host.disk.move(armed, f"{aside}-{call.run}" if host.disk.is_file(aside) else aside)
@@ -124,6 +134,7 @@ async def remove_all(host: SimHost, path: str, call: Call) -> None:
 
 
 UNDO_ACTS: dict[str, Program] = {
+    "commit/disarm.sh": disarm,
     "commit/putback.sh": putback,
     "commit/swap.sh": swap,
     "commit/unschedule.sh": unschedule,

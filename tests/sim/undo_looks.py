@@ -16,6 +16,7 @@ SCHEDULES = ("restore.db", "command")
 
 async def observe(world: World, host: SimHost, call: Call) -> int:
     """Print only the run that holds the host. The real script prints more; the simulation takes that from its views."""
+    call.say(fact("hostname", host.name))
     whose(host, call, call["state"])
     return 0
 

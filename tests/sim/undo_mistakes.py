@@ -5,12 +5,14 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Iterator
 
+from orchestrator.app import running
 from orchestrator.app import undo as undoing
 from orchestrator.app.undo import Kind, Undoing
 from orchestrator.core.model.plan import Phase, Probe, Step
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.plans.undo.target import Undone
 from orchestrator.core.runs.progress import failure_of
+from orchestrator.engine import coordinator
 from orchestrator.engine.coordinator import Coordinator
 from tests.sim import programs, undo_acts
 from tests.sim.acts import Call
@@ -18,8 +20,9 @@ from tests.sim.clock import play
 from tests.sim.cluster import INVENTORY, OTHER_RUN, RUN, make_plan, make_world
 from tests.sim.disk import Disk
 from tests.sim.faults import Fate, Fault, Faults
-from tests.sim.host import SimHost
-from tests.sim.laptop import restore, resume
+from tests.sim.following import ROLLBACK_WITHOUT_QUORUM, follow, restoring
+from tests.sim.host import DATA, SimHost
+from tests.sim.laptop import Ending, restore, resume, take_back
 from tests.sim.mistakes import (
     DIED,
     DONE,
@@ -229,7 +232,33 @@ def claim_a_majority(patch: Patch) -> None:
 
 HANGS = Fault(Fate.HANGS, for_s=30)
 
+
+def forget_the_hold(patch: Patch) -> None:
+    patch.setattr(running, "still_down", lambda *_: {})
+
+
+def always_resume(patch: Patch) -> None:
+    patch.setattr(coordinator, "with_way_out", lambda error, *_: error)
+
+
+def stuck_rollback() -> Iterator[Story]:
+    """Roll back to data that somebody has changed since it was kept: the run ends with every master held."""
+
+    async def begin(world: World) -> Ending:
+        await restoring()(world)
+        world.masters[0].disk.write(f"{DATA}.kr-{RUN}/snap/db", "changed")
+        return await take_back(world, "rollback", RUN)
+
+    yield follow(begin)
+
+
 UNDO_MISTAKES = {
+    "a failed run does not say what it holds": Mistake(
+        forget_the_hold, stuck_rollback, "without saying that it is held"
+    ),
+    "next: is always resume": Mistake(
+        always_resume, lambda: iter([follow(ROLLBACK_WITHOUT_QUORUM)]), "following next: never ends"
+    ),
     "a rollback starts each master as it gets its old data back": Mistake(
         planned("rollback", start_each_as_it_is_swapped), in_each_of("rollback", "commit.swap", fault=HANGS), NOT_ALL
     ),

@@ -30,6 +30,7 @@ class World:
     pause_s: float = 300.0
     in_the_pause: Callable[[World], None] | None = None
     lost: set[str] = field(default_factory=set)
+    gone_workers: set[str] = field(default_factory=set)
     sizes: dict[str, int] = field(default_factory=dict)
     liar: Liar | None = None
     late: frozenset[str] = frozenset()
