@@ -10,7 +10,6 @@
 seconds=0
 [ ! -e "$starts" ] || seconds=3
 if said=$(await_api "$seconds" "$@"); then
-    set -f
     # shellcheck disable=SC2086 # lists of names
     await_controllers "$seconds" pod_runs $controller_pods && await_controllers "$seconds" unit_runs $controller_units
     exit

@@ -28,7 +28,9 @@ end_processes() {
         while read -r pid start name; do
             seen='' stage=''
             eval "seen=\${seen_$pid:-} stage=\${stage_$pid:-}"
-            if [ "${seen%/*}" != "$start" ]; then # first seen now
+            if [ "$seconds" = 0 ]; then
+                send KILL "$pid $start $name" "gets no time to end"
+            elif [ "${seen%/*}" != "$start" ]; then # first seen now
                 eval "seen_$pid=$start/$now stage_$pid=first"
                 [ -z "$unasked" ] || send TERM "$pid $start $name" "$unasked"
             elif [ "$stage" = first ] && [ $((now - ${seen#*/})) -ge $((100 * seconds)) ]; then

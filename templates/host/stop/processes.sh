@@ -1,6 +1,6 @@
 # Waits until no API server, controller-manager and scheduler is alive on this host, and ends those that hang.
 # values: seconds [ender] [port]
-#   seconds   until a second SIGTERM; as long after that SIGKILL
+#   seconds   until a second SIGTERM; as long after that SIGKILL; 0: SIGKILL at once
 #   ender     the unit that sends the first SIGTERM; empty if that is systemd itself
 #   port      the API server's
 # An API server that has lost its etcd, or has open watches, hangs in its graceful end for up to a minute. A second SIGTERM

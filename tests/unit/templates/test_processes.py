@@ -165,6 +165,12 @@ def test_api_server_that_has_closed_its_port_gets_second_signal_sooner(
     assert ended.stdout == f"kube-apiserver (pid {process.pid}) {why}: SIGTERM\n"
 
 
+def test_without_time_the_first_signal_is_sigkill(here: FakeHost, start: Start) -> None:
+    process = start("kube-apiserver", trap=IGNORES)
+    ended = here.act("stop/processes.sh", seconds=0)
+    assert (ended.returncode, process.wait(20), "SIGTERM" in ended.stdout) == (0, -signal.SIGKILL, False)
+
+
 def test_process_that_ignores_signals_is_killed(here: FakeHost, start: Start) -> None:
     processes = [start("kube-apiserver", trap=IGNORES), start("kube-scheduler", trap=IGNORES)]
     ended = end(here)
