@@ -25,7 +25,6 @@ from tests.real.layout import Layout
 
 HERE = Path(__file__).parent
 LAYOUTS = {it.name: it for it in (kubeadm.LAYOUT, kublr.LAYOUT, hybrid.LAYOUT, hybrid.APART, hybrid.DOCKER)}
-API_PORT = 6443
 _TOOLS = ("kubectl", "kubeadm", "etcdctl", "etcdutl", "informer")
 
 
@@ -57,6 +56,10 @@ class Real:
     @property
     def hosts(self) -> Hosts:
         return self.machines.hosts
+
+    def api_endpoint(self, host: str) -> str:
+        """ADDRESS:PORT of that host's API server."""
+        return f"{self.machines.addresses[host]}:{self.layout.api_port}"
 
     # -- coming and going
 
@@ -136,11 +139,16 @@ class Real:
     def _address(self, host: Host) -> dict[str, str]:
         return {"address": self.machines.addresses[host.name]}
 
+    def destroy_data(self, host: str) -> None:
+        """Remove a member's data while it runs, and kill it."""
+        end = 'for it in /proc/[0-9]*; do [ "$(cat $it/comm)" != etcd ] || kill -9 ${it#/proc/}; done'
+        self.machines.shell(host, f"rm -rf {self.layout.data}/member; {{ {end}; }} 2>/dev/null; true")
+
     # -- the judges
 
     def kubectl(self, *arguments: str, host: str = "", stdin: bytes = b"") -> str:
         """What kubectl prints, asked of one host's API server, by default the first."""
-        server = f"https://{self.machines.addresses[host or self.hosts.servers[0].name]}:{API_PORT}"
+        server = f"https://{self.api_endpoint(host or self.hosts.servers[0].name)}"
         command = [str(self.folder / "bin" / "kubectl"), "--kubeconfig", str(self.folder / "admin.conf")]
         return run([*command, "--server", server, "--request-timeout=30s", *arguments], stdin, within_s=PATIENCE_S)
 
@@ -173,13 +181,13 @@ class Real:
                 return master.name
         raise LabError("no member leads")
 
-    def ready(self, host: str) -> bool:
+    def ready(self, host: str, within_s: float = 5) -> bool:
         """Whether that host's API server answers /readyz with ok."""
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
         context.check_hostname, context.verify_mode = False, ssl.CERT_NONE  # the address says who answers
         try:
             with closing(
-                http.client.HTTPSConnection(self.machines.addresses[host], API_PORT, timeout=5, context=context)
+                http.client.HTTPSConnection(self.api_endpoint(host), timeout=within_s, context=context)
             ) as connection:
                 connection.request("GET", "/readyz")
                 return connection.getresponse().status == 200

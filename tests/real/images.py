@@ -20,7 +20,7 @@ _CONTROL_PLANE = ("kube-apiserver", "kube-controller-manager", "kube-scheduler")
 _CONTENTS = {"control-plane": _CONTROL_PLANE, "etcd": ("etcd", "etcdctl", "etcdutl"), "pause": ("pause",)}
 _LOADER = Path("/lib64/ld-linux-x86-64.so.2")
 """What conda-forge's static programs ask the kernel for, though they need no library."""
-_SANDBOX = "registry.k8s.io/pause:3.10"  # what containerd's configuration names, whatever kubeadm wants
+SANDBOX = "registry.k8s.io/pause:3.10"  # what containerd's configuration names, whatever kubeadm wants
 
 
 def build_host_image() -> None:
@@ -51,7 +51,7 @@ def image_names(versions: Versions, kubeadm: Path) -> tuple[str, ...]:
     """What this kubeadm would pull, but for CoreDNS, which the lab does without."""
     listed = run([str(kubeadm), "config", "images", "list", "--kubernetes-version", f"v{versions.kubernetes}"])
     names = [line for line in listed.split() if "/" in line and "coredns" not in line and "kube-proxy" not in line]
-    return tuple(dict.fromkeys([*names, _SANDBOX]))
+    return tuple(dict.fromkeys([*names, SANDBOX]))
 
 
 def _fill(folder: Path, programs: Mapping[str, Path]) -> None:

@@ -28,6 +28,7 @@ class Layout:
     admin: str
     etcd_client: tuple[str, ...]
     hosts: Hosts = field(default_factory=Hosts)
+    api_port: int = 6443
     etcd_programs: tuple[str, ...] = ()
     starts_with: str = "etcd"
     sources: tuple[Path, ...] = ()

@@ -16,7 +16,7 @@ from pathlib import Path
 
 from tests.lab.commands import LabError, run, wait
 from tests.lab.hosts import Host
-from tests.real.cluster import API_PORT, Real
+from tests.real.cluster import Real
 from tests.real.hosts import PATIENCE_S, REPOSITORY
 from tests.real.outage import CONTROL_PLANE, Summary, read
 from tests.real.probe import Processes
@@ -40,7 +40,7 @@ def probe(real: Real, name: str) -> Iterator[Probe]:
     folder = real.folder / "runs" / f"{time.strftime('%Y%m%d-%H%M%S')}-{name}"
     folder.mkdir(parents=True)
     hosts = [
-        f"{host.name}={real.machines.addresses[host.name] if host in real.hosts.servers else ''}:{pid}"
+        f"{host.name}={real.api_endpoint(host.name) if host in real.hosts.servers else ''}:{pid}"
         for pid, host in _first_pids(real).items()
     ]
     log = folder / "probe.jsonl"
@@ -91,7 +91,7 @@ class Informer:
 
     def start(self) -> None:
         log = (self.real.folder / "runs" / f"informer-{self.host}-{os.getpid()}.log").open("ab")
-        server = f"https://{self.real.machines.addresses[self.host]}:{API_PORT}"
+        server = f"https://{self.real.api_endpoint(self.host)}"
         command = [str(self.real.folder / "bin" / "informer"), str(self.real.folder / "admin.conf"), server]
         self._process = subprocess.Popen(
             [*command, *self.kinds], stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log

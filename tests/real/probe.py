@@ -1,7 +1,7 @@
 """What an onlooker sees during a run: each API server's /readyz, and every process of the control plane, ten times a
-second. `python -m tests.real.probe LOG NAME=ADDRESS:PID...` writes one line of JSON for each sample and each change
-until SIGTERM; PID is the first process of the host's container, on this machine, and ADDRESS is empty where no API
-server is.
+second. `python -m tests.real.probe LOG NAME=ADDRESS:PORT:PID...` writes one line of JSON for each sample and each
+change until SIGTERM; PID is the first process of the host's container, on this machine, and ADDRESS:PORT is empty
+where no API server is.
 
 Each question is a connection of its own, as from a balancer's health check. Processes are read from this machine's
 /proc: a container's are the descendants of its first one.
@@ -26,7 +26,6 @@ from tests.real.outage import CONTROL_PLANE
 PERIOD_S = 0.1
 PATIENCE_S = 2.0
 PROGRAMS = (*CONTROL_PLANE, "kubelet")
-_API_PORT = 6443
 _SETTLED_S = 20.0
 """A process older than that is taken to keep its program; reading all of them each time would load the machine."""
 _PROC = Path("/proc")
@@ -49,7 +48,7 @@ def ask(address: str) -> str:
     """What /readyz answers: `ok`, an HTTP status, or the kind of error."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)  # the default one loads all authorities: half a core a master
     context.check_hostname, context.verify_mode = False, ssl.CERT_NONE  # the address says who answers
-    connection = HTTPSConnection(address, _API_PORT, timeout=PATIENCE_S, context=context)
+    connection = HTTPSConnection(address, timeout=PATIENCE_S, context=context)
     try:
         connection.request("GET", "/readyz")
         status = connection.getresponse().status

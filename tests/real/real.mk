@@ -4,7 +4,7 @@
 # beside the default.
 REAL_CHOICE = LAYOUT=$(LAYOUT) KUBERNETES=$(KUBERNETES) ETCD=$(ETCD)
 
-.PHONY: real-up real-down real-test real-chaos test-disasters
+.PHONY: real-up real-down real-test real-kublr real-chaos test-disasters
 real-up real-down: $(VENV_READY)
 	@$(REAL_CHOICE) .venv/bin/python -m tests.real $(@:real-%=%)
 
@@ -18,6 +18,11 @@ ifneq ($(ALL),)
 else
 	$(REAL_CHOICE) $(PYTEST) --durations=0 --durations-min=5 tests/real/test_*.py
 endif
+
+# Kublr's layout on containerd: both strategies, rollback, abort, join and a schedule.
+real-kublr: LAYOUT = kublr
+real-kublr: $(VENV_READY)
+	$(REAL_CHOICE) $(PYTEST) --durations=0 --durations-min=5 tests/real/kublr
 
 # All masters destroyed; one of three left; no quorum and no backup. RECORD=1 writes docs/evidence/disasters.md.
 test-disasters: $(VENV_READY) packages

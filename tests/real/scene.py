@@ -140,6 +140,10 @@ class Scene:
         return ended
 
     @property
+    def confirmed(self) -> tuple[str | Path, ...]:
+        return ("-i", self.real.inventory, "--confirm", self.real.machines.name)
+
+    @property
     def restore(self) -> tuple[str | Path, ...]:
         return self.restore_by(self.real.inventory)
 

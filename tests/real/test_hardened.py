@@ -7,8 +7,7 @@ from base64 import b64encode
 from pathlib import Path
 
 from orchestrator.core.hosts.facts import parse_facts
-from orchestrator.core.proof.api_answers import read_api
-from orchestrator.etcd.kubernetes import read_lease, read_node
+from orchestrator.core.proof.api_answers import read_api, single_object
 from tests.real.build import Versions, build_kubernetes
 from tests.real.loopback import ControlPlane
 from tests.unit.templates.host import RUN, SHELLS, FakeHost, client_values
@@ -38,9 +37,14 @@ def test_it_is_seen_to_be_ready_and_shows_its_nodes(tmp_path: Path) -> None:
         etcd = client_values(f"http://127.0.0.1:{plane.etcd_port}", (keys, keys, keys))  # without TLS any file does
         assert host.look("api/is_ready.sh", starts="", **api).returncode == 0
         facts = parse_facts(host.look("workers/is_node_ready.sh", node="w1", prefix="/registry", **api, **etcd).stdout)
+        # As if the leases were in a second etcd: this one answers, and has no such key.
+        elsewhere = host.facts("workers/is_node_ready.sh", node="w1", prefix="/other", **api, **etcd)
         served = host.look(
             "observe/api.sh", state=host.state, run=RUN, addresses="127.0.0.1", seconds=1, resources=(), **login
         )
-    assert read_node(facts["served_node"].encode()).name == read_lease(facts["served_lease"].encode()).name == "w1"
+    for answers in (facts, elsewhere):
+        assert [single_object(answers[name])["metadata"]["name"] for name in ("served_node", "served_lease")] == [
+            "w1"
+        ] * 2
     assert list(read_api("m1", served.stdout).nodes) == ["w1"]
     assert not list(host.folder.iterdir())

@@ -2,16 +2,14 @@
 
 from __future__ import annotations
 
+import json
 import threading
 import time
 from collections.abc import Sequence
-from contextlib import nullcontext
 from pathlib import Path
 
 from tests.lab.commands import each
 from tests.lab.laptop import Laptop
-from tests.real.cluster import Real
-from tests.real.kublr import hanging_docker
 from tests.real.onlookers import outlived
 from tests.real.scene import Scene
 
@@ -23,18 +21,15 @@ def test_restore_and_its_rollback_are_resumed_from_empty_homes(scene: Scene, tmp
 
     plans = scene.real.machines.shell(scene.real.hosts.masters[0].name, "ls -d /var/lib/orchestrator/*/plan.json")
     newest, began_s = max(path.split("/")[-2] for path in plans.split()), time.time()
-    _resume_elsewhere(scene, tmp_path / "rollback", ("rollback", newest, *_confirmed(scene)), ("down", "start", "api"))
+    _resume_elsewhere(scene, tmp_path / "rollback", ("rollback", newest, *scene.confirmed), ("down", "start", "api"))
     scene.ends_as_before()
     scene.ends_with_new_containers(began_s)
     assert outlived(scene.real) == []
 
 
 def test_aborted_restore_leaves_everything_as_before(scene: Scene, laptop: Laptop, tmp_path: Path) -> None:
-    """On Kublr, one master's etcd outlives Docker."""
-    machines, first = scene.real.machines, scene.real.hosts.masters[0]
-    with hanging_docker(machines, first) if scene.real.layout.name == "kublr" else nullcontext():
-        scene.dies_at("commit", laptop, *scene.restore)
-        aborted = Laptop(tmp_path / "other", None).run("abort", *_confirmed(scene))
+    scene.dies_at("commit", laptop, *scene.restore)
+    aborted = Laptop(tmp_path / "other", None).run("abort", *scene.confirmed)
     assert aborted.code == 0, aborted
     scene.ends_as_before()
     assert outlived(scene.real) == []
@@ -42,12 +37,12 @@ def test_aborted_restore_leaves_everything_as_before(scene: Scene, laptop: Lapto
 
 def test_leader_without_data_is_reinitialized(scene: Scene, laptop: Laptop) -> None:
     leader = scene.real.leader()
-    _destroy(scene.real, leader)
+    scene.real.destroy_data(leader)
     if scene.real.layout.etcd_is_unit:  # systemd starts it again, and it copies the others' data by itself
         scene.real.machines.shell(leader, f"systemctl stop etcd; rm -rf {scene.real.layout.data}/member")
     another = next(host.name for host in scene.real.hosts.servers if host.name != leader)
     scene.real.wait(lambda: scene.texts(another) == scene.later, "the others' answer")
-    joined = laptop.run("reinit", leader, *_confirmed(scene))
+    joined = laptop.run("reinit", leader, *scene.confirmed)
     assert joined.code == 0, joined
     scene.ends_as_before()
     assert len(scene.real.etcdctl("member", "list")["members"]) == len(scene.real.hosts.masters)
@@ -55,10 +50,10 @@ def test_leader_without_data_is_reinitialized(scene: Scene, laptop: Laptop) -> N
 
 def test_restore_after_two_of_three_lost_their_data(scene: Scene, laptop: Laptop) -> None:
     """Without a bump, so that pods on the worker keep old watches; the printed command ends them."""
-    each(scene.real.hosts.masters[:2], lambda host: _destroy(scene.real, host.name))
+    each(scene.real.hosts.masters[:2], lambda host: scene.real.destroy_data(host.name))
     began_s, inventory = time.time(), scene.without_bump("services")
     restored = laptop.run(*scene.restore_by(inventory))
-    if scene.real.layout.name == "kublr":  # where the restart of the services ends every container with Docker
+    if scene.real.layout.name == "kublr":  # where the restart of the services ends every container
         assert restored.code == 0, restored
     else:
         assert (restored.code, "on worker-1 kept watches" in restored.error) == (10, True), restored
@@ -79,27 +74,34 @@ def test_restore_outlives_a_master_that_loses_power(scene: Scene, laptop: Laptop
         ended = process.end()
     if ended.code != 0:
         scene.fall_silent()
-        ended = Laptop(tmp_path / "other", None).run("resume", *_confirmed(scene))
+        ended = Laptop(tmp_path / "other", None).run("resume", *scene.confirmed)
     assert ended.code == 0, ended
     scene.ends_restored()
     scene.ends_with_new_containers(began_s)
+
+
+def test_controllers_run_although_a_worker_is_switched_off(scene: Scene, laptop: Laptop) -> None:
+    machines, worker = scene.real.machines, scene.real.hosts.workers[0].name
+    try:
+        with laptop.start(*scene.restore) as process:
+            process.until(" keep: ")
+            machines.kill(worker)
+            process.until(" workers: ")
+            for host in scene.real.hosts.servers:
+                assert machines.shell(host.name, "pgrep -cx 'kube-controller|kube-scheduler'").strip() == "2"
+            process.kill()
+        scene.fall_silent()
+        resumed = laptop.run("resume", *scene.confirmed, "--without", worker, "--json")
+        assert (resumed.code, json.loads(resumed.out)["down"]) == (0, {}), resumed
+    finally:
+        machines.wake(worker)
+    scene.ends_restored()
 
 
 def _resume_elsewhere(scene: Scene, homes: Path, command: Sequence[str | Path], phases: Sequence[str]) -> None:
     """Run a command whose laptop dies in each phase. Each time another goes on that has only the inventory."""
     for phase in phases:
         scene.dies_at(phase, Laptop(homes / phase, None), *command)
-        command = ("resume", *_confirmed(scene))
+        command = ("resume", *scene.confirmed)
     ended = Laptop(homes / "last", None).run(*command)
     assert ended.code == 0, ended
-
-
-def _confirmed(scene: Scene) -> tuple[str | Path, ...]:
-    return ("-i", scene.real.inventory, "--confirm", scene.real.machines.name)
-
-
-def _destroy(real: Real, host: str) -> None:
-    """Removes a member's data while it runs, and ends it."""
-    member = f"{real.layout.data}/member"
-    end = 'for it in /proc/[0-9]*; do [ "$(cat $it/comm)" != etcd ] || kill -9 ${it#/proc/}; done'
-    real.machines.shell(host, f"rm -rf {member}; {{ {end}; }} 2>/dev/null; true")

@@ -1,14 +1,13 @@
-"""LAYOUT=kublr: the units, paths and names of the vendor's page, with real kubelets, API servers and controllers.
+"""LAYOUT=kublr: Kublr's units, paths, pod names and API port, on containerd, with real Kubernetes and etcd.
 
-Stand-ins are the agent, etcd's start-up script (tests/standins) and Docker, whose name a real containerd bears: no
-kubelet of today speaks to Docker. kubeadm only makes certificates, kubeconfigs and the API servers' manifests.
+Stand-ins are the agent, etcd's start-up script (tests/standins) and the workers' static pods, which only pause. kubeadm
+only makes certificates, kubeconfigs and the API servers' manifests. Docker runs on one master and runs no pod.
 """
 
 from __future__ import annotations
 
 import tempfile
-from collections.abc import Iterator
-from contextlib import contextmanager
+from hashlib import sha256
 from pathlib import Path
 from typing import Any
 
@@ -18,6 +17,7 @@ from tests.lab.commands import each, run, wait
 from tests.lab.hosts import DATA, Host
 from tests.real.build import Versions, programs
 from tests.real.hosts import ENDPOINT, PATIENCE_S, REPOSITORY, Hosts, Machines, say
+from tests.real.images import SANDBOX
 from tests.real.kubeadm import import_images, kubelet_configuration
 from tests.real.layout import Layout
 
@@ -30,6 +30,8 @@ _HOSTS = Hosts()
 MASTERS, WORKERS = _HOSTS.masters, _HOSTS.workers
 MEMBERS = dict(zip(MASTERS, ("etcd1", "etcd2", "etcd0"), strict=True))
 """A member's number is not its host's, on purpose."""
+API_PORT = 443
+_WORKER_PODS = ("k8s-api-haproxy", "kube-proxy", "kublr-node-name-reporter")
 _MANIFESTS = "/etc/kubernetes/manifests"
 _CONFIG = "/root/kubeadm.yaml"
 _API = "kubeadm.k8s.io/v1beta4"
@@ -39,19 +41,18 @@ _SHARED = tuple(
     for name in pair.split()
 )
 _UNITS = f"""set -eu
-systemctl disable --quiet --now kubelet containerd 2>/dev/null
-rm -rf /etc/systemd/system/kubelet.service* /etc/systemd/system/containerd.service
-systemctl mask --quiet containerd
+systemctl disable --quiet --now kubelet 2>/dev/null
+rm -rf /etc/systemd/system/kubelet.service*
 mkdir -p {_MANIFESTS} && chmod 700 {_MANIFESTS}
 systemctl daemon-reload
 systemctl reset-failed
-systemctl start docker
 """
 _CLIENT = f"cd {_ETCD_PKI} && for end in crt key; do cp healthcheck-client.$end client.$end; done"
 _RENAME = f"""set -eu
 cd {_MANIFESTS}
 for file in kube-*.yaml; do
-    sed "s/^  name: kube-/  name: k8s-kube-/" "$file" >"${{file%.yaml}}.manifest"
+    hash=$(sha256sum <"$file" | cut -c 1-64)
+    sed "s/^  name: kube-.*/&-$hash/" "$file" >"${{file%.yaml}}.manifest"
     rm "$file"
 done
 chmod 600 *.manifest
@@ -85,20 +86,33 @@ def bring_up(machines: Machines, versions: Versions, images: Path) -> None:
 
 def _furnish(machines: Machines, host: Host, versions: Versions) -> None:
     """What Kublr's installer leaves on a host, and the stand-ins."""
-    for name in ("docker.service", "docker.socket", "kublr-kubelet.service"):
-        machines.write(host.name, f"/etc/systemd/system/{name}", (HERE / name).read_bytes(), "644")
+    unit = "kublr-kubelet.service"
+    machines.write(host.name, f"/etc/systemd/system/{unit}", (HERE / unit).read_bytes(), "644")
     machines.write(
         host.name, "/etc/systemd/system/kublr.service", (LAB_FILES / "node" / "kublr.service").read_bytes(), "644"
     )
-    machines.write(host.name, "/usr/local/lib/real/end-containers.sh", (HERE / "end-containers.sh").read_bytes())
-    machines.write(host.name, "/usr/local/bin/docker", (HERE / "docker").read_bytes(), "755")
     machines.write(host.name, "/opt/kublr/bin/kublr", (STANDINS / "kublr").read_bytes(), "755")
-    machines.write(host.name, "/etc/kublr/standin.conf", "")
+    machines.write(host.name, "/etc/kublr/standin.conf", "runtime=containerd\n")
     machines.write(host.name, "/etc/kublr/kubelet.yaml", yaml.safe_dump(_kubelet(versions, host)))
     if host in MASTERS:
         machines.write(host.name, "/etc/kublr/daemon.yaml", f"etcd_storage:\n  path: {DATA}\n")
         machines.exec(host.name, ["mkdir", "-p", "-m", "0700", DATA])
     machines.shell(host.name, _UNITS)
+    for name in _WORKER_PODS if host in WORKERS else ():
+        machines.write(host.name, f"{_MANIFESTS}/{name}.manifest", yaml.safe_dump(_paused_pod(name)))
+    if host == MASTERS[0]:
+        machines.write(host.name, "/etc/docker/daemon.json", (LAB_FILES / "node" / "daemon.json").read_bytes())
+        machines.exec(host.name, ["systemctl", "enable", "--quiet", "--now", "docker"])
+
+
+def _paused_pod(name: str) -> dict[str, Any]:
+    """A static pod that only has the name of one of Kublr's."""
+    return {
+        "apiVersion": "v1",
+        "kind": "Pod",
+        "metadata": {"name": f"{name}-{sha256(name.encode()).hexdigest()}", "namespace": "kube-system"},
+        "spec": {"hostNetwork": True, "containers": [{"name": name, "image": SANDBOX, "imagePullPolicy": "Never"}]},
+    }
 
 
 def _kubelet(versions: Versions, host: Host) -> dict[str, Any]:
@@ -147,7 +161,7 @@ def _documents(
         {
             "apiVersion": _API,
             "kind": "InitConfiguration",
-            "localAPIEndpoint": {"advertiseAddress": addresses[(advertise or host).name]},
+            "localAPIEndpoint": {"advertiseAddress": addresses[(advertise or host).name], "bindPort": API_PORT},
             "nodeRegistration": {"name": host.name, "criSocket": "unix:///run/containerd/containerd.sock"},
         },
         {
@@ -155,7 +169,7 @@ def _documents(
             "kind": "ClusterConfiguration",
             "kubernetesVersion": f"v{versions.kubernetes}",
             # A master's kubelet asks its own API server, a worker's the first.
-            "controlPlaneEndpoint": f"{addresses[(advertise or host).name]}:6443",
+            "controlPlaneEndpoint": f"{addresses[(advertise or host).name]}:{API_PORT}",
             "apiServer": {"certSANs": [ENDPOINT, *addresses.values()]},
             "etcd": {"local": {"dataDir": DATA, **names}},
             "networking": {"podSubnet": "10.88.0.0/16"},
@@ -204,18 +218,6 @@ def _wait_registered(machines: Machines, master: Host) -> None:
     wait(lambda: machines.succeeds(master.name, get), f"node of {master.name}", PATIENCE_S)
 
 
-@contextmanager
-def hanging_docker(machines: Machines, host: Host) -> Iterator[None]:
-    """Docker on this host hangs when it is stopped. systemd then kills it, and its containers live on."""
-    folder = "/etc/systemd/system/docker.service.d"
-    settings = "[Service]\\nExecStop=\\nKillMode=process\\nTimeoutStopSec=1\\n"
-    machines.shell(host.name, f"mkdir -p {folder}; printf '{settings}' >{folder}/hangs.conf; systemctl daemon-reload")
-    try:
-        yield
-    finally:
-        machines.shell(host.name, f"rm {folder}/hangs.conf; systemctl daemon-reload")
-
-
 LAYOUT = Layout(
     name="kublr",
     distribution="kublr",
@@ -224,6 +226,7 @@ LAYOUT = Layout(
     admin=ADMIN,
     etcd_client=tuple(f"{_ETCD_PKI}/{name}" for name in ("ca.crt", "client.crt", "client.key")),
     hosts=_HOSTS,
-    starts_with="containerd",  # under Docker's name; kubelet then starts etcd and the API server together
-    sources=(*HERE.glob("*[a-z]"), STANDINS / "kublr", STANDINS / "etcd-pod"),
+    api_port=API_PORT,
+    starts_with="kubelet",  # it starts etcd and the API server together
+    sources=(Path(__file__), HERE / "kublr-kubelet.service", STANDINS / "kublr", STANDINS / "etcd-pod"),
 )
