@@ -31,6 +31,7 @@ To prove:
   make real-chaos      restores of real Kubernetes while hosts and the laptop fail: RUNS=30 SEED=1
   make bench-outage    the outage of a restore: ours, by hand, by Ansible
   make bench-real      the same of real Kubernetes, and a peer's order: LAYOUT=kubeadm, LAYOUT=hybrid
+  make bench-disaster  time to serve after the quorum is lost: ours, a minimal script
   make bench-transfer  one file to every master: ours, scp, Ansible, pyinfra
   make bench-fleet     facts from 200 SSH hosts: ours, Ansible, pyinfra
   make bench-line      what a slow line costs a restore, in round trips

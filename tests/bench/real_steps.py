@@ -74,7 +74,7 @@ def steps(scene: Scene) -> Steps:
         end_clients=_END_CLIENTS,
         stop=_STOP_UNIT if is_unit else _STOP_POD,
         swap=_SWAP,
-        start={host.name: f"{start}\n{_peer_answers(scene, host.name)}" for host in masters},
+        start={host.name: f"{start}\n{peer_answers(scene, host.name)}" for host in masters},
         clients_back=_CLIENTS_BACK,
     )
 
@@ -96,7 +96,7 @@ def restore_words(scene: Scene, host: str, snapshot: str, folder: str, *options:
     ]
 
 
-def _peer_answers(scene: Scene, host: str) -> str:
+def peer_answers(scene: Scene, host: str) -> str:
     """Waits for the peer port. It listens early, but answers only when the member is ready to tell its hash to the next
     one's corruption check."""
     authority, certificate, key = scene.real.layout.etcd_client
