@@ -67,7 +67,7 @@ constraints:
 
 # With Go and a Go module proxy.
 kubernetes-schema: $(VENV_READY)
-	.venv/bin/python -m tests.schema
+	.venv/bin/python -m tools.schema
 
 # The same commit gives the same bytes. The .pex runs on Linux with this kind of processor, by each of these Pythons.
 PEX_PYTHONS := 11 12 13 14
@@ -76,7 +76,7 @@ release: export SOURCE_DATE_EPOCH = $(shell git log -1 --format=%ct)
 release: $(VENV_READY)
 	rm -rf dist
 	.venv/bin/python -m build --outdir dist
-	.venv/bin/python -m tests.docs.share dist/orchestrator-share.tar.gz
+	.venv/bin/python -m tools.docs.share dist/orchestrator-share.tar.gz
 	.venv/bin/pex --constraints tests/constraints.txt $(PEX_PLATFORMS) --python-shebang '/usr/bin/env python3' \
 		--script orchestrator --output-file dist/orchestrator.pex "$$(echo dist/*.whl)[age]"
 	cd dist && sha256sum -- * >SHA256SUMS
@@ -87,7 +87,7 @@ packages:
 lint: $(VENV_READY) packages
 	.venv/bin/ruff check .
 	.venv/bin/ruff format --check .
-	.venv/bin/python -m tests.shellcheck
+	.venv/bin/python -m tools.shellcheck
 
 types: $(VENV_READY)
 	.venv/bin/mypy
@@ -99,7 +99,7 @@ quick-unit: $(VENV_READY) packages
 	$(PYTEST) -n 3 --dist worksteal --quick tests/unit
 
 test-shells: $(VENV_READY) packages
-	$(PYTEST) -n 3 --dist worksteal --every-shell tests/unit/templates
+	$(PYTEST) -n 3 --dist worksteal --every-shell tests/integration/templates
 
 sim: $(VENV_READY)
 	$(PYTEST) -n 2 tests/sim
@@ -112,10 +112,10 @@ simulate: $(VENV_READY)
 	.venv/bin/python -m tests.sim $(RUNS)
 
 contract: $(VENV_READY) packages
-	$(PYTEST) -n 3 --dist loadfile tests/contract
+	$(PYTEST) -n 3 --dist loadfile tests/integration/ssh
 
 demo-test: $(VENV_READY) packages
-	$(PYTEST) -n 3 tests/demo
+	$(PYTEST) -n 3 tools/demo
 
 # What a change can break.
 check: lint packages
@@ -125,11 +125,11 @@ check: lint packages
 test: lint packages
 	@sh tests/beside.sh lab-test types unit sim simulate contract demo-test
 
-include tests/demo/demo.mk
-include tests/lab/lab.mk
-include tests/bench/bench.mk
+include tools/demo/demo.mk
+include tests/e2e/lab/lab.mk
+include tools/bench/bench.mk
 include tests/fuzz/fuzz.mk
-include tests/real/real.mk
-include tests/docs/docs.mk
+include tests/e2e/real/real.mk
+include tools/docs/docs.mk
 
 .NOTPARALLEL:

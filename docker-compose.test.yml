@@ -1,5 +1,5 @@
 # The lab: three masters and two workers as machines of their own, with systemd, OpenSSH and Docker inside.
-# Started by tests/lab (make lab-up), which builds the images and puts keys, certificates and manifests into the hosts
+# Started by tests/e2e/lab (make lab-up), which builds the images and puts keys, certificates and manifests into the hosts
 # before their first start. LAB names the project, the bridge and the containers, LAB_SUBNET the first three numbers of
 # the addresses, so that two labs can stand side by side. Format 2.4, for old docker-compose and new docker compose alike.
 version: "2.4"

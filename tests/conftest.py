@@ -5,9 +5,9 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.contract.swift import Swift
+from tests.integration.ssh.swift import Swift
 
-pytest.register_assert_rewrite("tests.lab.scene")  # its assertions are as detailed as a test's own
+pytest.register_assert_rewrite("tests.e2e.lab.scene")  # its assertions are as detailed as a test's own
 
 # A shell starts background processes with Ctrl-C ignored, and every program that a test starts would inherit that: if
 # `make test` itself runs in the background, a test that sends SIGINT would wait forever.

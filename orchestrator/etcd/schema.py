@@ -1,7 +1,7 @@
 """Whole Kubernetes objects, from the bytes that the API server stores, as its API shows them in JSON.
 
 Built-in kinds are Protocol Buffers, so their fields have numbers only. A table has the names:
-``python -m tests.schema`` makes it from Kubernetes' own sources. Custom resources are JSON already.
+``python -m tools.schema`` makes it from Kubernetes' own sources. Custom resources are JSON already.
 
 A line of the table is `NUMBER NAME FLAGS TYPE`. Flags: ``o`` omitted if empty, ``z`` omitted if zero, ``p`` a pointer,
 so absent and zero differ. NAME `-`: JSON merges the fields of this struct into the one above.

@@ -2,7 +2,7 @@
 
 A limit on bytes is not enough. `{},` has three bytes, and takes 3 kB as a model with its errors. One emoji makes
 every character of a text, and of each copy, take four bytes. The costs are those of CPython 3.11 and pydantic 2;
-tests/unit/test_bombs.py holds the parsers to them, and shows that the largest clusters stay below the limit.
+tests/integration/test_bombs.py holds the parsers to them, and shows that the largest clusters stay below the limit.
 """
 
 WEIGHT_MAX = 80 << 20

@@ -16,7 +16,7 @@ import atheris
 
 with atheris.instrument_imports(include=["orchestrator"]):
     from orchestrator.distros import DISTROS
-    from tests.unit.test_hostile_hosts import MASTER, PARSERS, WORDS, checked, declared_facts, seen
+    from tests.support.hostile_hosts import MASTER, PARSERS, WORDS, checked, declared_facts, seen
 
 LIMITS = ["-timeout=10", "-rss_limit_mb=1024", "-max_len=8192", "-print_final_stats=1"]
 FACTS = sorted({*MASTER, *declared_facts()})

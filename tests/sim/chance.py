@@ -14,7 +14,7 @@ from tests.sim.host import Vendor
 from tests.sim.lies import Liar, Lie
 from tests.sim.story import Story, tell
 from tests.sim.undoing import tell_undo
-from tests.unit import builders
+from tests.support import builders
 
 CALLS = 170
 """A little more than the calls of a restore of three masters without faults."""

@@ -25,7 +25,7 @@ from tests.sim.history import OLD, History, to_file
 from tests.sim.host import ARMED, DB, WAL, SimHost, Vendor
 from tests.sim.invariants import SHARING, Witness
 from tests.sim.world import World
-from tests.unit import builders
+from tests.support import builders
 
 RUN, OTHER_RUN = "20261122t031007z-5f1c", "20261122t031008z-77aa"
 LAPTOP = "ana@laptop"

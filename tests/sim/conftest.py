@@ -4,7 +4,7 @@ from collections.abc import Callable, Sequence
 
 import pytest
 
-from tests.contract.conftest import public_folder, sshd
+from tests.integration.ssh.conftest import public_folder, sshd
 
 __all__ = ["public_folder", "sshd"]
 

@@ -37,7 +37,7 @@ from tests.sim.faults import Fate, Faults, Line
 from tests.sim.hooks import LAPTOP, TAKES_S
 from tests.sim.remote import SimRemote
 from tests.sim.world import World
-from tests.unit import builders
+from tests.support import builders
 
 
 @dataclass(frozen=True, slots=True)

@@ -19,7 +19,6 @@ from orchestrator.core.runs.phases import open_phase
 from orchestrator.engine import coordinator
 from orchestrator.engine import looks as engine_looks
 from orchestrator.errors import LockedError
-from tests.facts_text import MARK
 from tests.sim import laptop, looks, programs
 from tests.sim.acts import Call
 from tests.sim.clock import play
@@ -31,7 +30,8 @@ from tests.sim.lies import Liar, Lie
 from tests.sim.mistakes import DIED, KEEP, NOT_ALL, Mistake, Patch, Stories, in_each, lied_to
 from tests.sim.story import Story, tell
 from tests.sim.world import World
-from tests.unit import builders
+from tests.support import builders
+from tests.support.facts_text import MARK
 
 # --- stories ----------------------------------------------------------------------------------------------
 

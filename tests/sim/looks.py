@@ -7,14 +7,14 @@ import base64
 import json
 from datetime import UTC, datetime
 
-from tests.facts_text import fact
-from tests.kubernetes_objects import lease_bytes, node_bytes
 from tests.sim.acts import Call
 from tests.sim.clock import VirtualClock
 from tests.sim.history import History
 from tests.sim.host import SimHost
 from tests.sim.programs import TOOLS, Program, now_s
 from tests.sim.world import World
+from tests.support.facts_text import fact
+from tests.support.kubernetes_objects import lease_bytes, node_bytes
 
 NODE_GRACE_S = 40
 

@@ -42,7 +42,7 @@ from tests.sim.liars import Lie, beats_for_ever, by, tells_another_plan
 from tests.sim.rivals import race, sleep_through
 from tests.sim.story import Story, tell
 from tests.sim.world import World
-from tests.unit import builders
+from tests.support import builders
 
 Patch = pytest.MonkeyPatch
 Stories = Callable[[], Iterator[Story]]

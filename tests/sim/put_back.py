@@ -14,7 +14,7 @@ from tests.sim.cluster import INVENTORY, LAPTOP, RUN, SNAPSHOT_FILE
 from tests.sim.host import SimHost
 from tests.sim.programs import Program
 from tests.sim.world import World
-from tests.unit import builders
+from tests.support import builders
 
 PATHS = ("/etc/kubernetes/admin.conf", "/etc/kubernetes/pki/ca.crt", "/etc/kubernetes/pki/ca.key")
 OLD = {PATHS[0]: "renewed since the backup"}

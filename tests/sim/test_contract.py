@@ -13,8 +13,8 @@ import pytest
 from orchestrator.adapters.source import BytesSource
 from orchestrator.core.model.outcome import ActState, Command, Ended
 from orchestrator.ports import HostError, Remote
-from tests.contract.conftest import SshSite, ssh_site
-from tests.contract.sshd import Sshd
+from tests.integration.ssh.conftest import SshSite, ssh_site
+from tests.integration.ssh.sshd import Sshd
 from tests.sim import programs
 from tests.sim.acts import Call
 from tests.sim.clock import play

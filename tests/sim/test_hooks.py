@@ -13,9 +13,9 @@ from tests.sim.faults import CRASHES, Called, Fate, Fault
 from tests.sim.hooks import POLICIES
 from tests.sim.rivals import sleep_through
 from tests.sim.story import Story, tell
-from tests.sim.test_restore import undisturbed
+from tests.sim.undisturbed import undisturbed
 from tests.sim.undoing import tell_undo
-from tests.unit import builders
+from tests.support import builders
 
 PLACES = tuple(HookPlace)
 AROUND = 4

@@ -19,7 +19,7 @@ from tests.sim.programs import now_s
 from tests.sim.story import Story, tell
 from tests.sim.undoing import tell_undo
 from tests.sim.world import World
-from tests.unit import builders
+from tests.support import builders
 
 MANUAL, POLICY = Vendor(idle=True), with_late_master(INVENTORY)
 GONE = Fault(Fate.VANISHES, for_s=600.0)

@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.integration.templates.host import RUN
 from tests.sim.cluster import MOST_MASTERS
 from tests.sim.conftest import Some
 from tests.sim.faults import CRASHES, Fate, Fault, Faults
@@ -16,8 +17,7 @@ from tests.sim.story import Story, tell
 from tests.sim.twins import FOLDER, HELD, MEMBER, Case, Given, placed_in, real, simulated
 from tests.sim.undoing import tell_undo
 from tests.sim.world import World
-from tests.unit import builders
-from tests.unit.templates.host import RUN
+from tests.support import builders
 
 MANUAL = Vendor(idle=True)
 MISHAPS = [

@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.integration.templates.host import ABSENT, RUN, peer_values
 from tests.sim.twins import (
     BLOCK,
     DROP_INS,
@@ -28,7 +29,6 @@ from tests.sim.twins import (
     sha256_of,
     simulated,
 )
-from tests.unit.templates.host import ABSENT, RUN, peer_values
 
 DISARM: Given = {"data": "ROOT/data", "kept": f"ROOT/{KEPT}", **peer_values("https://127.0.0.1:1", ABSENT)}
 KEEP: Given = {"member": "ROOT/data/member", "kept": f"ROOT/{KEPT}"}

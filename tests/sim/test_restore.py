@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from functools import cache
-
 import pytest
 
 from orchestrator.core.inventory.declared import Restart, Volumes
@@ -16,18 +14,14 @@ from tests.sim.host import ARMED, STATE, Vendor
 from tests.sim.programs import now_s
 from tests.sim.rivals import race, resume_meanwhile, sleep_through
 from tests.sim.story import Story, tell
+from tests.sim.undisturbed import undisturbed
 from tests.sim.world import World
-from tests.unit import builders
+from tests.support import builders
 
 LATER_S = 1200.0
 """Seconds, longer than the time until the API servers first compact (ten minutes)."""
 LANDINGS_S = (0.0, 9.0, 30.0)
 """Seconds after the settle: at once, about the start, near the end."""
-
-
-@cache
-def undisturbed() -> Story:
-    return tell()
 
 
 def assert_same_end(story: Story) -> None:

@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from orchestrator.core.hosts.facts import parse_facts
+from tests.integration.templates.host import OTHER_RUN, RUN
 from tests.sim.twins import (
     BLOCK,
     FOLDER,
@@ -24,7 +25,6 @@ from tests.sim.twins import (
     simulate,
     simulated,
 )
-from tests.unit.templates.host import OTHER_RUN, RUN
 
 UNDONE = OTHER_RUN
 ITS_FOLDER, ITS_KEPT = f"state/{UNDONE}", f"data.kr-{UNDONE}"

@@ -10,6 +10,7 @@ from subprocess import CompletedProcess
 from typing import Any
 
 from orchestrator.core.model.call import Script
+from tests.integration.templates.host import OTHER_RUN, RUN, SHELLS, FakeHost
 from tests.sim.acts import Call
 from tests.sim.clock import play
 from tests.sim.cluster import make_world
@@ -19,8 +20,7 @@ from tests.sim.manual import MANUAL_ACTS, MANUAL_LOOKS
 from tests.sim.programs import ACTS
 from tests.sim.undo_acts import UNDO_ACTS
 from tests.sim.undo_looks import UNDO_LOOKS
-from tests.unit.builders import scripts
-from tests.unit.templates.host import OTHER_RUN, RUN, SHELLS, FakeHost
+from tests.support.builders import scripts
 
 Files = dict[str, str]
 Given = dict[str, Any]

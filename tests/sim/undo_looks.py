@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from tests.facts_text import fact
 from tests.sim.acts import Call
 from tests.sim.history import History
 from tests.sim.host import SimHost
@@ -10,6 +9,7 @@ from tests.sim.looks import hash_kv, hashkv_round, http, whose
 from tests.sim.programs import Program
 from tests.sim.undo_acts import is_intact
 from tests.sim.world import World
+from tests.support.facts_text import fact
 
 SCHEDULES = ("restore.db", "command")
 

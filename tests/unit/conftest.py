@@ -10,8 +10,8 @@ from zlib import crc32
 import pytest
 from hypothesis import HealthCheck, settings
 
-from tests.unit.screens import clock, printed  # noqa: F401 - fixtures
-from tests.unit.templates.host import SHELLS
+from tests.integration.templates.host import SHELLS
+from tests.support.screens import clock, printed  # noqa: F401 - fixtures
 
 # The same examples every time: `make fuzz` looks for new ones.
 settings.register_profile("patient", deadline=None, derandomize=True, suppress_health_check=[HealthCheck.too_slow])

@@ -15,9 +15,9 @@ from orchestrator.core.inventory.fleet import parse_fleet
 from orchestrator.core.inventory.parser import parse_inventory
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.distros import DISTROS
-from tests.docs import commands, markdown, samples
-from tests.docs.markdown import ALL_PAGES, GUIDES, ROOT, name_of, read
-from tests.unit import test_architecture as architecture
+from tests.unit import layers as architecture
+from tools.docs import commands, markdown, samples
+from tools.docs.markdown import ALL_PAGES, GUIDES, ROOT, name_of, read
 
 GUIDE = pytest.mark.parametrize("page", GUIDES, ids=name_of)
 HOW_IT_WORKS, ARCHITECTURE = ROOT / "docs/how-it-works.md", ROOT / "docs/architecture.md"

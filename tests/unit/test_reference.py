@@ -12,8 +12,8 @@ import pytest
 from orchestrator import errors
 from orchestrator.core.model.finding import OVERRIDABLE
 from orchestrator.errors import InterruptedRunError, OrchestratorError
-from tests.docs import PAGES, markdown
-from tests.docs.markdown import ROOT, read
+from tools.docs import PAGES, markdown
+from tools.docs.markdown import ROOT, read
 
 REFERENCE = ROOT / "docs" / "reference"
 CHECKS = markdown.sections(read(REFERENCE / "checks.md"))

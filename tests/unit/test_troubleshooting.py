@@ -8,7 +8,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.docs.markdown import ROOT, read
+from tools.docs.markdown import ROOT, read
 
 PAGE = ROOT / "docs/troubleshooting.md"
 _NOT_LISTED = {"UsageError", "InterruptedRunError"}

@@ -10,7 +10,7 @@ import yaml
 from orchestrator.adapters.fleet_file import load_fleet
 from orchestrator.core.inventory.fleet import BackupPolicy, FleetCluster, choose_clusters
 from orchestrator.errors import UsageError
-from tests.docs.markdown import ROOT, read
+from tools.docs.markdown import ROOT, read
 
 
 def written(folder: Path, text: str) -> Path:

@@ -1,4 +1,4 @@
-"""YAML as kubectl must read it. `tests/real/test_objects.py` asks kubectl itself."""
+"""YAML as kubectl must read it. `tests/e2e/real/test_objects.py` asks kubectl itself."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import pytest
 import yaml
 
 from orchestrator.adapters.yaml import write_yaml
-from tests.kubernetes_objects import MISREAD
+from tests.support.kubernetes_objects import MISREAD
 
 
 @pytest.mark.parametrize("text", MISREAD)

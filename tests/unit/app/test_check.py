@@ -15,8 +15,8 @@ from orchestrator.core.model.outcome import Command, Failure, Output
 from orchestrator.distros import KUBLR
 from orchestrator.errors import LoginError, OrchestratorError, UnreachableError
 from orchestrator.ports import Remote, Reporter
-from tests.facts_text import facts_text
-from tests.unit.builders import inventory, scripts
+from tests.support.builders import inventory, scripts
+from tests.support.facts_text import facts_text
 from tests.unit.distros.recordings import recorded
 
 

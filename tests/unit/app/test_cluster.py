@@ -8,7 +8,7 @@ from orchestrator.adapters.screen.reporters import QuietReporter
 from orchestrator.app.cluster import open_cluster
 from orchestrator.core.model.outcome import Output
 from orchestrator.errors import UsageError
-from tests.unit.builders import inventory
+from tests.support.builders import inventory
 
 
 async def test_nobody_waits_for_the_login_to_a_late_master() -> None:

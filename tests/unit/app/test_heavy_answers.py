@@ -19,8 +19,8 @@ from orchestrator.distros import DISTROS
 from orchestrator.engine.host_file import read_text
 from orchestrator.etcd.frozen import canonical_json
 from orchestrator.ports import HostError, Remote, Reporter
-from tests.facts_text import facts_text
-from tests.unit import builders
+from tests.support import builders
+from tests.support.facts_text import facts_text
 
 PLAN = builders.plan()
 LIGHT = canonical_json(PLAN).encode()

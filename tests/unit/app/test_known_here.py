@@ -10,8 +10,8 @@ from orchestrator.adapters.clock import SystemClock
 from orchestrator.app.identity import open_journal
 from orchestrator.core.model.plan import Plan
 from orchestrator.errors import HaltedError
-from tests.unit.app.test_lost import EMPTY, known
-from tests.unit.builders import plan
+from tests.support.builders import plan
+from tests.unit.app.recorded_hosts import EMPTY, known
 
 
 @pytest.fixture(autouse=True)

@@ -14,8 +14,8 @@ from orchestrator.app.past import find_with_plan
 from orchestrator.core.model.outcome import Output
 from orchestrator.distros import KUBLR
 from orchestrator.ports import Remote, Reporter
-from tests.unit.app.test_lost import Recorded
-from tests.unit.builders import RUN, inventory, plan, scripts
+from tests.support.builders import RUN, inventory, plan, scripts
+from tests.unit.app.recorded_hosts import Recorded
 
 
 @pytest.mark.parametrize(

@@ -17,7 +17,7 @@ from orchestrator.core.model.plan import Plan, Push, StrategyName
 from orchestrator.distros import KUBLR
 from orchestrator.errors import UsageError
 from orchestrator.ports import Remote, Reporter
-from tests.unit import builders
+from tests.support import builders
 
 
 @dataclass

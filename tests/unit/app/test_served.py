@@ -15,8 +15,8 @@ from orchestrator.core.model.outcome import Command, Failure, Output
 from orchestrator.core.proof.api_answers import ApiAnswers
 from orchestrator.distros import KUBLR
 from orchestrator.ports import Remote
-from tests.facts_text import facts_text
-from tests.unit.builders import inventory, plan, scripts
+from tests.support.builders import inventory, plan, scripts
+from tests.support.facts_text import facts_text
 
 SILENT = Output(None, failure=Failure.UNREACHABLE, detail="no route")
 

@@ -23,8 +23,8 @@ from orchestrator.core.snapshots.salvage import salvage_lines
 from orchestrator.distros import KUBLR
 from orchestrator.errors import OrchestratorError, UnreachableError
 from orchestrator.ports import Remote
-from tests.facts_text import facts_text
-from tests.unit import builders
+from tests.support import builders
+from tests.support.facts_text import facts_text
 from tests.unit.distros.recordings import recorded
 
 

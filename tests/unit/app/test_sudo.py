@@ -16,7 +16,7 @@ import pytest
 from orchestrator.app.sudo import FILE, SudoPasswords
 from orchestrator.core.inventory.declared import Sudo
 from orchestrator.errors import LoginError
-from tests.unit.builders import inventory
+from tests.support.builders import inventory
 
 CTRL_D = "\x04"
 

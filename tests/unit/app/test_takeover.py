@@ -14,8 +14,8 @@ from orchestrator.app.takeover import await_silence
 from orchestrator.distros import KUBLR
 from orchestrator.errors import LockedError
 from orchestrator.ports import Remote
-from tests.unit.app.test_lost import Recorded
-from tests.unit.builders import RUN, inventory, plan, scripts
+from tests.support.builders import RUN, inventory, plan, scripts
+from tests.unit.app.recorded_hosts import Recorded
 
 
 class FewSleeps(SystemClock):

@@ -60,10 +60,11 @@ from orchestrator.etcd.registry import ObjectKey
 from orchestrator.etcd.store import Stored
 from orchestrator.etcd.verify import Trailer, Verification
 from orchestrator.etcd.wal import LogEnd
-from tests.unit import builders
-from tests.unit.core.plans.test_restore import golden_plan
-from tests.unit.core.report.test_evidence import evidence
-from tests.unit.core.report.test_pages import report_of
+from tests.support import builders
+from tests.support.json_schemas import fits
+from tests.unit.core.plans.sample_plan import golden_plan
+from tests.unit.core.report.sample_evidence import evidence
+from tests.unit.core.report.sample_report import report_of
 
 SOURCES = [path for path in sorted(Path(cli.__path__[0]).glob("*.py")) if path.name != "schema.py"]  # JSON Schema's own
 
@@ -148,12 +149,6 @@ SAMPLES: dict[str, BaseModel] = {
     "status": status_json(PLAN, RECORDS, {"master-1": CLAIM}, Outlook("STOPPED"), ({"kind": "torn", "line": 31},)),
     "verification": verification_json(VERDICT),
 }
-
-
-def fits(name: str, document: Any) -> None:
-    schema = schemas()[name]()
-    jsonschema.Draft202012Validator.check_schema(schema)
-    jsonschema.validate(document, schema, jsonschema.Draft202012Validator)
 
 
 def test_every_schema_has_a_sample_here() -> None:

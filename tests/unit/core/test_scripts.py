@@ -10,7 +10,7 @@ from orchestrator.core.model.call import Exec, Script
 from orchestrator.core.model.plan import Look, Phase, Probe, Step
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.scripts import Scripts, used_by
-from tests.unit.builders import plan, scripts
+from tests.support.builders import plan, scripts
 
 TEXTS = {name: f"# {name}" for name in ("act.sh", "asked.sh", "needed.sh", "seen.sh", "spare.sh")}
 

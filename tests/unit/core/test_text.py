@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-import subprocess
-
 import pytest
 
-from orchestrator.core.text import count, duration, listed, one_per_line, printable, quoted, size
+from orchestrator.core.text import count, duration, listed, one_per_line, printable, size
 
 
 @pytest.mark.parametrize(
@@ -54,16 +52,6 @@ def test_listed() -> None:
 
 def test_printable() -> None:
     assert printable("a\r\n b\t\x1b]0;title\x07 é\u202e") == "a b ?]0;title? é?"
-
-
-@pytest.mark.parametrize(
-    "word",
-    ["plain", "two words", "it's", "a\nb\tc", "o'clock\n", "back\\slash\n", "é\n", "\x7f\u202e", "", "$HOME `x`"],
-)
-def test_quoted_is_what_a_shell_reads_back(word: str) -> None:
-    line = f"printf %s {quoted((word,))}"
-    assert subprocess.run(["bash", "-c", line], capture_output=True, check=True).stdout.decode() == word
-    assert quoted((word,)).isprintable()
 
 
 def test_several_texts_get_a_line_each() -> None:

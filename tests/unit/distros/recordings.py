@@ -9,7 +9,7 @@ from pathlib import Path
 
 from orchestrator.core.inventory.declared import Paths
 from orchestrator.core.inventory.inventory import Host, Role
-from tests.unit.builders import KUBLR_UNITS
+from tests.support.builders import KUBLR_UNITS
 
 _FOLDER = Path(__file__).parent / "recorded"
 

@@ -8,13 +8,13 @@ from orchestrator.core.hosts.view import MemberView
 from orchestrator.core.inventory.inventory import Role
 from orchestrator.distros import KUBEADM, KUBLR, SYSTEMD
 from orchestrator.distros.host_files import together
-from tests.unit import builders
-from tests.unit.builders import altered, etcd_of
+from tests.support import builders
+from tests.support.builders import altered, etcd_of
+from tests.unit.distros import kubeadm_host as kubeadm
+from tests.unit.distros import kubespray_host as kubespray
+from tests.unit.distros import kublr_host as kublr
 from tests.unit.distros import recordings
-from tests.unit.distros import test_hybrid as kubespray
-from tests.unit.distros import test_kubeadm as kubeadm
-from tests.unit.distros import test_kublr as kublr
-from tests.unit.distros import test_systemd as systemd
+from tests.unit.distros import systemd_host as systemd
 
 KUBELET = {
     *(f"/var/lib/kubelet/{name}" for name in ("config.yaml", "instance-config.yaml", "kubeadm-flags.env", "pki")),

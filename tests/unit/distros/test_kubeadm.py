@@ -9,43 +9,18 @@ import pytest
 
 from orchestrator.core.hosts.etcd_config import EtcdConfig, Tls
 from orchestrator.core.hosts.etcd_tools import Tool, ToolPlace
-from orchestrator.core.hosts.view import MasterView
-from orchestrator.core.inventory.inventory import Host, Role
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.plan import Order, Step
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.plans.master import masters_of
 from orchestrator.core.plans.restore import Restore, strategy_of
 from orchestrator.distros import KUBEADM
-from tests.unit import builders
-from tests.unit.builders import LAPTOP, RUN, altered, snapshot_facts
-from tests.unit.distros.pods import FOLDER, part, pod_facts
+from tests.support import builders
+from tests.support.builders import LAPTOP, RUN, altered, snapshot_facts
+from tests.unit.distros.kubeadm_host import manifest, read
+from tests.unit.distros.pods import FOLDER
 
-MANIFEST = Path(__file__).parents[2] / "lab/kubeadm/etcd.yaml"
 PKI = "/etc/kubernetes/pki/etcd"
-RUNNING = "Id=kubelet.service\nLoadState=loaded\nActiveState=active\n"
-
-
-def manifest(**changed: str) -> str:
-    values = {"ADDRESS": "10.30.0.12", "HOST": "cp-2", "STATE": "existing", "DATA": "/var/lib/etcd"} | changed
-    values.setdefault("INITIAL_CLUSTER", "cp-1=https://10.30.0.11:2380,cp-2=https://10.30.0.12:2380")
-    text = MANIFEST.read_text()
-    for name, value in values.items():
-        text = text.replace(f"@{name}@", value)
-    return text
-
-
-def host() -> Host:
-    return Host(name="cp-2", role=Role.MASTER, address="10.30.0.12", node="cp-2")
-
-
-REST = {f"{name}.yaml": part(name) for name in ("kube-apiserver", "kube-controller-manager", "kube-scheduler")}
-
-
-def read(files: dict[str, str] | None = None, units: str = RUNNING, **more: str) -> MasterView:
-    """A master with kubeadm's manifests, some of them changed or added."""
-    facts = pod_facts({"etcd.yaml": manifest()} | REST | (files or {}))
-    return KUBEADM.read_host(host(), facts | {"units": units} | more, 0.0)
 
 
 def test_a_member_as_kubeadm_writes_it() -> None:

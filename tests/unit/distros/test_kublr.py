@@ -18,18 +18,14 @@ from orchestrator.distros.etcd_either import EtcdEither
 from orchestrator.distros.etcd_kublr import EtcdKublr
 from orchestrator.distros.etcd_unit import EtcdUnit
 from orchestrator.distros.pair import Pair
-from tests.unit.builders import inventory, masters
+from tests.support.builders import inventory, masters
+from tests.unit.distros.kublr_host import read
 from tests.unit.distros.pods import part, pod_facts
 from tests.unit.distros.recordings import host, recorded
 
 PEERS = {f"etcd{index}": f"https://etcd{index}.kublr.local:2380" for index in range(3)}
 PKI = "/etc/kubernetes/pki/etcd"
 OURS = '{"run":"r1","attempt":"2-ab","laptop":"ana@x","taken_at_utc":"2026-11-22T03:10:07Z"}'
-
-
-def read(**changed: str) -> MasterView:
-    """The recorded master with some of its facts changed."""
-    return KUBLR.read_host(host(), recorded("master") | changed, 0.5)
 
 
 def etcd_of(view: MasterView) -> EtcdConfig:

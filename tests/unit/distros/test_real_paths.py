@@ -5,7 +5,7 @@ from __future__ import annotations
 from orchestrator.core.inventory.inventory import Role
 from orchestrator.core.plans.master import masters_of
 from orchestrator.distros.common import at_real_paths
-from tests.unit import builders
+from tests.support import builders
 
 
 def test_paths_of_a_plan_are_those_behind_links() -> None:

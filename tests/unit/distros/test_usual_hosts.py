@@ -15,8 +15,8 @@ from orchestrator.core.hosts.network import api_addresses, peer_address, peer_ad
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.distros.common import read_volume
 from orchestrator.distros.pod import Container
-from tests.unit.builders import altered, etcd_of, inventory, masters, plan
-from tests.unit.distros.test_systemd import fault, host, read, text, told
+from tests.support.builders import altered, etcd_of, inventory, masters, plan
+from tests.unit.distros.systemd_host import fault, host, read, text, told
 
 ALONE = """name: a
 data-dir: /data

@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 
 from orchestrator.etcd.contents import Contents, ContentsReader, Definition, Encryption, Webhook
 from orchestrator.etcd.volumes import Volume, VolumeClaim
-from tests.kubernetes_objects import (
+from tests.support.kubernetes_objects import (
     claim_bytes,
     definition_bytes,
     disk_bytes,

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from orchestrator.etcd import kubernetes
 from orchestrator.etcd.kubernetes import Lease, Node, read_lease, read_node
 from orchestrator.etcd.objects import PREFIX, ObjectError
-from tests.kubernetes_objects import lease_bytes, node_bytes, object_bytes
+from tests.support.kubernetes_objects import lease_bytes, node_bytes, object_bytes
 
 MOMENT = datetime(2026, 11, 22, 12, 30, 1, 250_000, tzinfo=UTC)
 

@@ -1,5 +1,7 @@
-"""Whole objects out of the API server's bytes. `tests/real/test_objects.py` compares them with what real API servers
-answer; `python -m tests.schema` with Kubernetes' own examples."""
+"""Whole objects out of the API server's bytes.
+
+`tests/e2e/real/test_objects.py` compares them with a real API server's, `python -m tools.schema` with upstream's.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +15,7 @@ from hypothesis import strategies as st
 from orchestrator.adapters.kubernetes_schema import read_schema
 from orchestrator.etcd.objects import PREFIX, ObjectError
 from orchestrator.etcd.schema import Schema
-from tests.kubernetes_objects import lease_bytes, node_bytes, object_bytes, volume_bytes
+from tests.support.kubernetes_objects import lease_bytes, node_bytes, object_bytes, volume_bytes
 
 MOMENT = datetime(2026, 11, 22, 12, 30, 1, 250_000, tzinfo=UTC)
 SCHEMA = read_schema()

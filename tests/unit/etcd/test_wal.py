@@ -1,4 +1,4 @@
-"""The end of a write-ahead log. `tests/unit/templates/test_salvage.py` reads the logs of real etcds."""
+"""The end of a write-ahead log. `tests/integration/templates/test_salvage.py` reads the logs of real etcds."""
 
 from __future__ import annotations
 
@@ -10,8 +10,8 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 
 from orchestrator.etcd.wal import LogEnd, WalError, commit_newest, read_log_end
+from tests.unit.etcd.wal_files import NAME
 
-NAME = "0000000000000001-0000000000000064.wal"
 STATE = LogEnd(term=3, index=120, committed=118, state_term=3, vote=-7)
 
 

@@ -15,29 +15,11 @@ from orchestrator.adapters.screen.live import LiveReporter
 from orchestrator.adapters.screen.plain import PlainReporter
 from orchestrator.adapters.screen.reporters import QuietReporter, make_reporter, stderr
 from orchestrator.core.model.step_name import PhaseName
-from tests.terminal_text import lines_of
-from tests.unit.screens import Printed, StillClock, text_of
+from tests.support.screens import Printed, StillClock
+from tests.support.terminal_text import lines_of
+from tests.unit.adapters.screen.live_screen import _screen, _terminal
 
 MIB = 1 << 20
-
-
-def _terminal(width: int = 80) -> Console:
-    return Console(
-        file=io.StringIO(),
-        force_terminal=True,
-        color_system=None,
-        width=width,
-        height=40,
-        markup=False,
-        highlight=False,
-    )
-
-
-def _screen(reporter: LiveReporter, width: int = 80) -> list[str]:
-    """Return what a terminal of that width shows now."""
-    console = Console(file=io.StringIO(), width=width, color_system=None, markup=False, highlight=False)
-    console.print(reporter.render())
-    return text_of(console).splitlines()
 
 
 @pytest.fixture

@@ -4,44 +4,16 @@ from __future__ import annotations
 
 import io
 import time
-from typing import Any
 
 import pytest
 
 from orchestrator.adapters.screen import plain
 from orchestrator.adapters.screen.plain import PlainReporter
 from orchestrator.core.runs.phases import PHASES
-from tests.unit.screens import StillClock
+from tests.support.screens import StillClock
+from tests.unit.adapters.screen.plain_screen import Screen
 
 MIB = 1 << 20
-
-
-class Screen:
-    """A plain reporter whose lines a test takes."""
-
-    def __init__(self, clock: StillClock, **options: Any) -> None:
-        self.stream = io.StringIO()
-        self.clock = clock
-        self.reporter = PlainReporter(self.stream, clock, **options)
-
-    def lines(self) -> list[str]:
-        """Return the lines printed since the last call."""
-        text = self.stream.getvalue()
-        self.stream.seek(0)
-        self.stream.truncate()
-        return text.splitlines()
-
-    def tick(self, seconds: float) -> list[str]:
-        """Advance the clock, second by second."""
-        for _ in range(round(seconds)):
-            self.clock.now_s += 1
-            self.reporter.tick()
-        return self.lines()
-
-
-@pytest.fixture
-def screen(clock: StillClock) -> Screen:
-    return Screen(clock)
 
 
 def test_phase_and_its_steps(screen: Screen) -> None:

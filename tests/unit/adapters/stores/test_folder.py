@@ -13,7 +13,7 @@ import pytest
 from orchestrator.adapters.stores.folder import BackupFolder, LocalSnapshot
 from orchestrator.core.snapshots.backups import BackupFacts, Kept, describe_backup, name_of
 from orchestrator.errors import UsageError
-from tests.unit.builders import masters, snapshot_facts
+from tests.support.builders import masters, snapshot_facts
 
 CLUSTER, AT = "prod-1", "2026-11-23T03:00:07Z"
 NAME = name_of(CLUSTER, AT)

@@ -20,7 +20,7 @@ from orchestrator.core.snapshots.backups import (
     facts_text,
     read_facts,
 )
-from tests.unit.builders import altered, inventory, masters, snapshot_facts
+from tests.support.builders import altered, inventory, masters, snapshot_facts
 
 AT = "2026-11-23T03:00:07Z"
 THEN = {"/pki/ca.crt": "aa", "/pki/sa.pub": "bb"}

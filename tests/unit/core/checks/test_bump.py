@@ -15,7 +15,7 @@ from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.finding import Severity
 from orchestrator.core.plans.summary import lost
 from orchestrator.etcd.details import Bump
-from tests.unit.builders import altered, inventory, masters, snapshot_facts
+from tests.support.builders import altered, inventory, masters, snapshot_facts
 
 MANUAL = Method("manual")
 SNAPSHOT = snapshot_facts()

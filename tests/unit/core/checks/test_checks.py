@@ -21,7 +21,7 @@ from orchestrator.core.plans.master import masters_of
 from orchestrator.distros.control_kublr import unfit
 from orchestrator.errors import RefusedError, UsageError, ours
 from orchestrator.etcd.snapshot import SnapshotFacts
-from tests.unit.builders import DATA, altered, etcd_of, inventory, masters, snapshot_facts
+from tests.support.builders import DATA, altered, etcd_of, inventory, masters, snapshot_facts
 
 GIB = 1 << 30
 FIRST = "master-1"

@@ -10,7 +10,7 @@ from orchestrator.core.checks.clients import clients
 from orchestrator.core.hosts.sockets import parse_address
 from orchestrator.core.hosts.view import MasterView
 from orchestrator.core.model.finding import Finding, Severity
-from tests.unit.builders import altered, inventory, masters, snapshot_facts
+from tests.support.builders import altered, inventory, masters, snapshot_facts
 
 STRANGER = "10.20.9.9"
 SAVED = snapshot_facts().model_copy(update={"api_servers": ("10.20.0.11", STRANGER)})

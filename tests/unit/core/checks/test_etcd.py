@@ -13,7 +13,7 @@ from orchestrator.core.model.finding import Finding, Severity
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.plans.summary import facts_of
 from orchestrator.etcd.snapshot import SnapshotFacts
-from tests.unit.builders import altered, inventory, masters, plan, snapshot_facts
+from tests.support.builders import altered, inventory, masters, plan, snapshot_facts
 
 SECOND = "master-2"
 ETCDUTL = Tool(ToolPlace.HOST, "/usr/bin/etcdutl", "3.6.16")

@@ -6,7 +6,7 @@ import pytest
 
 from orchestrator.core.checks.etcd_clients import etcd_clients
 from orchestrator.core.model.finding import Finding
-from tests.unit.builders import altered, inventory, masters
+from tests.support.builders import altered, inventory, masters
 
 
 def found(name: str = "master-1", **api: object) -> tuple[Finding, ...]:

@@ -7,7 +7,7 @@ import pytest
 from orchestrator.core.checks.machines import other_machines
 from orchestrator.etcd.contents import ContentsReader, Webhook
 from orchestrator.etcd.volumes import Volume
-from tests.unit import builders
+from tests.support import builders
 
 INVENTORY = builders.inventory()
 OLD = {

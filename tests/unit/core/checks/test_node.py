@@ -9,7 +9,7 @@ from orchestrator.core.hosts.view import MachineView, MasterView, RunMarkers
 from orchestrator.core.inventory.inventory import Host, Role
 from orchestrator.core.model.finding import Finding, Severity
 from orchestrator.distros.common import missing_units
-from tests.unit.builders import KUBLR_UNITS
+from tests.support.builders import KUBLR_UNITS
 
 BLOCK, WARN = Severity.BLOCK, Severity.WARN
 WELL = {"containerd.service": "active", "docker.service": "not-found"}

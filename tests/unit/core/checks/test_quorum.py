@@ -9,7 +9,7 @@ from orchestrator.core.checks.quorum import quorum
 from orchestrator.core.hosts.view import MasterView
 from orchestrator.core.model.finding import Finding, Severity
 from orchestrator.core.report.findings import findings_footer
-from tests.unit.builders import altered, inventory, masters
+from tests.support.builders import altered, inventory, masters
 
 WRITTEN_S = 1_766_052_131  # 2025-12-18 10:02:11 UTC
 

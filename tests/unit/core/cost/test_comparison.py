@@ -9,8 +9,8 @@ from orchestrator.core.cost.comparison import Comparison, lost_s, per_resource, 
 from orchestrator.core.model.cost import Change, Changes, ResourceCost
 from orchestrator.etcd.contents import ContentsReader
 from orchestrator.etcd.keyindex import KeyIndex
-from tests.kubernetes_objects import pair_of, volume_bytes
-from tests.unit.builders import altered, masters
+from tests.support.builders import altered, masters
+from tests.support.kubernetes_objects import pair_of, volume_bytes
 
 Rows = tuple[ResourceCost, ...]
 

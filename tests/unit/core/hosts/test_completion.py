@@ -14,7 +14,7 @@ from orchestrator.core.model.finding import Severity
 from orchestrator.core.plans.services import units_of
 from orchestrator.distros import KUBLR
 from orchestrator.distros.control_kublr import unfit
-from tests.unit.builders import PODS, altered, inventory, masters, plan
+from tests.support.builders import PODS, altered, inventory, masters, plan
 
 BOTH = {"docker.service": "active", "containerd.service": "active"}
 ADMIN, MANAGER = "/etc/kubernetes/admin.conf", "/etc/kubernetes/manager.conf"

@@ -12,7 +12,7 @@ from orchestrator.core.model.outcome import Failure, Output
 from orchestrator.distros.member_answers import parse_live
 from orchestrator.etcd.kubernetes import Node
 from orchestrator.etcd.members import AnswerError
-from tests.unit.builders import altered, masters
+from tests.support.builders import altered, masters
 from tests.unit.distros.recordings import recorded
 
 VIEW = masters(quorum=True)["master-1"]

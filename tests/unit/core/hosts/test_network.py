@@ -14,7 +14,7 @@ from orchestrator.core.hosts.network import is_address, name_of, peer_address, p
 from orchestrator.core.hosts.sockets import socket_pattern
 from orchestrator.core.hosts.view import MasterView
 from orchestrator.core.inventory.inventory import Host
-from tests.unit.builders import altered, inventory, masters
+from tests.support.builders import altered, inventory, masters
 
 # --- URLs and addresses ---------------------------------------------------------------------------------
 
@@ -148,39 +148,6 @@ def listens(family: socket.AddressFamily, address: str, pattern_for: tuple[str, 
 
 def has_ipv6() -> bool:
     return Path("/proc/net/if_inet6").exists() and "lo" in Path("/proc/net/if_inet6").read_text()
-
-
-@pytest.mark.parametrize(
-    ("address", "asked"),
-    [
-        ("127.0.0.1", "127.0.0.1"),
-        ("127.0.0.42", "127.0.0.42"),
-        ("0.0.0.0", "10.20.0.11"),  # all addresses are this one, too
-    ],
-)
-def test_a_real_listening_socket_is_found(address: str, asked: str) -> None:
-    assert listens(socket.AF_INET, address, (asked, None))
-    assert not listens(socket.AF_INET, address, (asked, 1))
-
-
-def test_a_socket_of_another_address_is_none_of_ours() -> None:
-    assert not listens(socket.AF_INET, "127.0.0.42", ("127.0.0.1", None))
-
-
-@pytest.mark.skipif(not has_ipv6(), reason="this kernel has no IPv6")
-@pytest.mark.parametrize(
-    ("address", "asked"), [("::1", "::1"), ("::", "fd00::11"), ("::", "10.20.0.11"), ("::ffff:127.0.0.1", "127.0.0.1")]
-)
-def test_a_real_ipv6_socket_is_found(address: str, asked: str) -> None:
-    if address.startswith("::ffff:"):
-        with socket.socket(socket.AF_INET6, socket.SOCK_STREAM) as listening:
-            listening.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 0)
-            listening.bind((address, 0))
-            listening.listen()
-            pattern = socket_pattern(frozenset((asked,)), (listening.getsockname()[1],))
-            assert re.search(f": ({pattern}) ", Path("/proc/net/tcp6").read_text())
-    else:
-        assert listens(socket.AF_INET6, address, (asked, None))
 
 
 def test_the_kernels_own_writing() -> None:

@@ -8,7 +8,7 @@ from orchestrator.core.checks.quorum import quorum
 from orchestrator.core.hosts.newborn import doubts, without_newborn
 from orchestrator.core.hosts.view import MasterView
 from orchestrator.core.snapshots.backups import members_to_ask
-from tests.unit.builders import altered, inventory, masters
+from tests.support.builders import altered, inventory, masters
 
 UID = "0b8f4c0e-5f0e-4f4e-9a39-4a3c1f3f1c55"
 

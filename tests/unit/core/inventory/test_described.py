@@ -96,17 +96,3 @@ async def test_clusters_that_cannot_be_restored_yet(kind: Kind, tmp_path: Path) 
 
 LISTED = {"_meta": {"hostvars": {"node1": {"ansible_host": "10.0.0.1"}}}, "etcd": {"hosts": ["node1"]}}
 """As ansible-inventory prints it, for an address in `host_vars`."""
-
-
-@pytest.mark.parametrize(
-    ("script", "address", "unread"), [(f"echo '{json.dumps(LISTED)}'", "10.0.0.1", 0), ("exit 1", "node1", 1)]
-)
-async def test_ansible_itself_is_asked_if_it_is_installed(
-    script: str, address: str, unread: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    (tmp_path / "ansible-inventory").write_text(f"#!/bin/sh\n{script}\n")
-    (tmp_path / "ansible-inventory").chmod(0o755)
-    (tmp_path / "hosts.ini").write_text(FILES[Kind.ANSIBLE])
-    monkeypatch.setenv("PATH", str(tmp_path))
-    draft, unknown = await read_described(tmp_path / "hosts.ini", "prod")
-    assert (draft.masters, len(unknown)) == ((DraftHost("node1", address),), unread)

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import subprocess
-
 import pytest
 
 from orchestrator.core.model.call import Script
@@ -39,13 +37,6 @@ def test_optional_value_is_empty_if_not_given() -> None:
 def test_values_must_fit_the_header(values: dict[str, str | tuple[str, ...]]) -> None:
     with pytest.raises(ValueError, match=r"a\.sh"):
         bind("a.sh", TEXT, values)
-
-
-@pytest.mark.parametrize("value", ["a b", "$(id)", "`id`", "it's", 'a"b', "a\nb", "*", "", "~", "-n"])
-def test_value_stays_data(value: str) -> None:
-    text = assignments({"x": value})
-    ended = subprocess.run(["sh", "-c", f'{text}printf %s "$x"'], capture_output=True, text=True, check=True)
-    assert ended.stdout == value
 
 
 def test_name_is_a_fixed_word() -> None:

@@ -10,7 +10,7 @@ import pytest
 from orchestrator.core.hosts.etcd_tools import Tool, ToolPlace
 from orchestrator.core.model.plan import StrategyName
 from orchestrator.core.model.step_name import PhaseName, StepName, part_of, phase_of, step_name
-from tests.unit.builders import altered, masters, plan
+from tests.support.builders import altered, masters, plan
 
 PLANS = Path(__file__).parents[4] / "orchestrator" / "core" / "plans"
 

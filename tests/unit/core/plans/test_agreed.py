@@ -21,7 +21,7 @@ from orchestrator.core.plans.agreed import (
 )
 from orchestrator.core.plans.leave_out import leave_out
 from orchestrator.errors import HaltedError
-from tests.unit.builders import inventory, plan, scripts
+from tests.support.builders import inventory, plan, scripts
 
 MASTERS = ("master-1", "master-2", "master-3")
 HOOK = VolumesHook(hook=("/opt/volumes", "back"), on=HookPlace.LAPTOP)

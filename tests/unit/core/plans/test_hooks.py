@@ -23,7 +23,7 @@ from orchestrator.core.runs.status import State, forgotten, phase_states
 from orchestrator.distros import KUBLR
 from orchestrator.errors import NextStep, ours
 from orchestrator.etcd.frozen import canonical_json
-from tests.unit.builders import DATA, LAPTOP, RUN, inventory, masters, plan, snapshot_facts
+from tests.support.builders import DATA, LAPTOP, RUN, inventory, masters, plan, snapshot_facts
 
 MASTERS = ("master-1", "master-2", "master-3")
 ARGV, BACK = ("/opt/put-back", "all of it"), ("/opt/take-back",)

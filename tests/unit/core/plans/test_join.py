@@ -16,7 +16,7 @@ from orchestrator.core.model.plan import Judge, Order
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.plans.join import Join
 from orchestrator.distros import KUBEADM, KUBLR
-from tests.unit.builders import DATA, LAPTOP, RUN, altered, etcd_of, inventory, masters
+from tests.support.builders import DATA, LAPTOP, RUN, altered, etcd_of, inventory, masters
 
 FAILED = "master-2"
 GIB = 1 << 30

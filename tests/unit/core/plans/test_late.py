@@ -19,7 +19,7 @@ from orchestrator.core.runs.late import marker_of
 from orchestrator.distros import KUBLR
 from orchestrator.etcd.details import Bump
 from tests.sim.chance import with_late_master
-from tests.unit import builders
+from tests.support import builders
 
 OWN = "https://127.0.0.1:2379"
 BUMP = Bump(amount=1000, revision=builders.REVISION + 1000, hash_kv=1)

@@ -15,7 +15,7 @@ from orchestrator.core.plans.leave_out import leave_out, refuse_minority
 from orchestrator.core.report.result import result_lines
 from orchestrator.core.runs.result import Result
 from orchestrator.errors import RefusedError, UsageError, ours
-from tests.unit.builders import altered, inventory, masters, plan
+from tests.support.builders import altered, inventory, masters, plan
 
 LOST = "master-2"
 ETCDUTL = Tool(ToolPlace.HOST, "/usr/local/bin/etcdutl", "3.5.21")

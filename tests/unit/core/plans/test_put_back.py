@@ -15,8 +15,8 @@ from orchestrator.core.report.result import result_lines
 from orchestrator.core.runs.result import Result
 from orchestrator.core.scripts import used_by
 from orchestrator.core.snapshots.backups import FileFacts
-from tests.unit import builders
-from tests.unit.builders import LAPTOP, MADE_AT_UTC, RUN, altered, scripts
+from tests.support import builders
+from tests.support.builders import LAPTOP, MADE_AT_UTC, RUN, altered, scripts
 
 CHANGE = Change(FileFacts(size_bytes=9, sha256="ab"), ("/etc/kubernetes", "/etc/kubernetes/x"), ("kubelet.service",))
 

@@ -12,7 +12,7 @@ import jsonschema
 import pytest
 
 from orchestrator.core.hosts.etcd_tools import Tool, ToolPlace
-from orchestrator.core.inventory.declared import Restart, Volumes
+from orchestrator.core.inventory.declared import Restart
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.call import Exec, Script
 from orchestrator.core.model.plan import Order, Phase, Plan, Push, StrategyName
@@ -26,7 +26,8 @@ from orchestrator.core.snapshots.locations import OnHost
 from orchestrator.distros import DISTROS, KUBEADM, KUBLR
 from orchestrator.etcd.details import Bump
 from orchestrator.etcd.frozen import canonical_json
-from tests.unit.builders import LAPTOP, REVISION, RUN, altered, inventory, masters, plan, scripts, snapshot_facts
+from tests.support.builders import LAPTOP, REVISION, RUN, altered, inventory, masters, plan, scripts, snapshot_facts
+from tests.unit.core.plans.sample_plan import golden_plan
 
 GOLDEN = Path(__file__).parent / "golden"
 
@@ -38,15 +39,6 @@ def phase_of(made: Plan, name: PhaseName) -> Phase:
 
 
 # --- Golden files ---------------------------------------------------------------------------------------
-
-
-def golden_plan(count: int) -> Plan:
-    """1: no workers. 3: nothing answers, names do not resolve. 5: a quorum answers, and the operator overrides it."""
-    workers = {1: 0, 3: 2, 5: 4}[count]
-    volumes = Volumes.PAUSE if count == 3 else Volumes.NONE
-    cluster = inventory(count, workers, volumes=volumes, batch="50%")
-    views = masters(count, resolving=count != 3, quorum=count == 5)
-    return plan(cluster, views, overrides=frozenset(("quorum-healthy",)) if count == 5 else frozenset())
 
 
 def readable(made: Plan) -> str:

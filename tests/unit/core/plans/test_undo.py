@@ -27,7 +27,7 @@ from orchestrator.core.scripts import used_by
 from orchestrator.distros import KUBEADM, KUBLR
 from orchestrator.errors import RefusedError, ours
 from orchestrator.etcd.members import HashKv
-from tests.unit.builders import DATA, LAPTOP, RUN, altered, etcd_of, inventory, masters, plan, scripts
+from tests.support.builders import DATA, LAPTOP, RUN, altered, etcd_of, inventory, masters, plan, scripts
 
 BACK = "20261122t040000z-aaaa"
 MASTERS = ("master-1", "master-2", "master-3")

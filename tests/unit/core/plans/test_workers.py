@@ -11,7 +11,7 @@ from orchestrator.core.plans.current_workers import disrupts_more, merge_workers
 from orchestrator.core.report.plan import consequences, footer
 from orchestrator.distros import KUBLR
 from orchestrator.etcd.details import Bump
-from tests.unit.builders import inventory, masters, plan, scripts
+from tests.support.builders import inventory, masters, plan, scripts
 
 BUMP = Bump(amount=10**9, revision=10**9 + 48213, hash_kv=1)
 

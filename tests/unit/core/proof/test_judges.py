@@ -14,8 +14,8 @@ from orchestrator.core.model.call import Exec
 from orchestrator.core.model.outcome import Answer, Failure, Output, Verdict
 from orchestrator.core.model.plan import Judge, Look, Probe
 from orchestrator.core.proof.judges import judge, read_shown
-from tests.facts_text import MARK, facts_text
-from tests.kubernetes_objects import lease_bytes, node_bytes
+from tests.support.facts_text import MARK, facts_text
+from tests.support.kubernetes_objects import lease_bytes, node_bytes
 
 RESTARTED_AT = 1_795_360_500
 

@@ -9,9 +9,9 @@ from orchestrator.core.proof.old_pods import Ages, find_old_pods, looks_at_pods,
 from orchestrator.core.report.json_output import result_json
 from orchestrator.core.runs.result import Result
 from orchestrator.etcd.details import Bump
-from tests.facts_text import facts_text
-from tests.unit import builders
-from tests.unit.screens import Printed
+from tests.support import builders
+from tests.support.facts_text import facts_text
+from tests.support.screens import Printed
 
 PROOF = {"cluster_id": "1", "revision": "48213", "hash_kv": "2"}
 

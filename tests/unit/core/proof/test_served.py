@@ -17,8 +17,8 @@ from orchestrator.core.proof.served import Served, judge_served
 from orchestrator.core.report.json_output import result_json
 from orchestrator.core.runs.result import Result
 from orchestrator.etcd.api_groups import served_as
-from tests.unit import builders
-from tests.unit.screens import Printed
+from tests.support import builders
+from tests.support.screens import Printed
 
 R = builders.REVISION
 HOSTS = ("master-1", "master-2", "master-3")

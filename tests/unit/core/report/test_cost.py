@@ -12,8 +12,8 @@ from orchestrator.core.model.cost import Changes, Cost, ResourceCost
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.report.json_output import plan_json
 from orchestrator.etcd.frozen import canonical_json
-from tests.unit import builders
-from tests.unit.screens import Printed, assert_golden
+from tests.support import builders
+from tests.support.screens import Printed, assert_golden
 
 ROWS = (
     ResourceCost(

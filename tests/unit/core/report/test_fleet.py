@@ -14,7 +14,7 @@ from orchestrator.core.report.fleet import (
     verdict_of,
     worst_last,
 )
-from tests.unit.screens import Printed, assert_golden
+from tests.support.screens import Printed, assert_golden
 
 
 def result(cluster: str, what: str, exit_code: int = 0, age_s: int | None = None) -> ClusterResult:

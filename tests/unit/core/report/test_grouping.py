@@ -18,10 +18,10 @@ from orchestrator.core.runs.progress import failure_of
 from orchestrator.core.runs.result import StepEnd
 from orchestrator.core.text import few
 from orchestrator.distros import KUBLR
-from tests.unit import builders
-from tests.unit.adapters.screen.test_live import _screen, _terminal
-from tests.unit.adapters.screen.test_plain import Screen, screen  # noqa: F401 - a fixture
-from tests.unit.screens import Printed, StillClock
+from tests.support import builders
+from tests.support.screens import Printed, StillClock
+from tests.unit.adapters.screen.live_screen import _screen, _terminal
+from tests.unit.adapters.screen.plain_screen import Screen, screen  # noqa: F401 - a fixture
 
 WORKERS = tuple(f"worker-{number}" for number in range(1, 201))
 

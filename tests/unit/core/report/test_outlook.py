@@ -10,7 +10,7 @@ from orchestrator.core.model.plan import Plan
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.report.outlook import Outlook, outlook
 from orchestrator.core.runs.timeline import Outage
-from tests.unit import builders
+from tests.support import builders
 
 PLAN = builders.plan(views=builders.masters(quorum=True))
 DOWN = Outage(began_s=1000.0)

@@ -14,48 +14,15 @@ from orchestrator.adapters.templates import read_templates
 from orchestrator.core.model.finding import Finding, Severity
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.report.pages import HTML, IDLE_S, MARKDOWN, WIDTH, page, scale_of, timeline
-from orchestrator.core.report.run_report import End, Report, make_report, read_report
+from orchestrator.core.report.run_report import End, make_report, read_report
 from orchestrator.core.runs.result import Result
 from orchestrator.core.runs.timeline import Event, in_time, marker_events
 from orchestrator.core.text import at_utc
-from tests.unit import builders
+from tests.support import builders
+from tests.unit.core.report.sample_report import BEGAN_S, PROOF, history, report_of
 
-BEGAN_S = 1795317000
 NASTY = "</title><script>alert(1)</script> | `x` \x1b[2J"
 WHY = "exit 1: Failed to restart kubelet.service: the unit depends on a mount that timed out after 90 s; " * 3
-PROOF = {"cluster_id": "8d5f1b0c2a3e4f60", "revision": "48213", "hash_kv": "2893040912"}
-
-
-def history(plan: Plan, *, reason: str = "") -> list[Event]:
-    """Two attempts: the first fails in phase keep; the second, a day later, goes through."""
-    now_s = BEGAN_S
-    events: list[Event] = []
-
-    def tell(kind: str, **fields: object) -> None:
-        events.append({"at_utc": at_utc(now_s), "kind": kind, **fields})
-
-    for attempt in ("1-5f1c0a", "2-77ab01"):
-        tell("attempt", attempt=attempt, laptop=builders.LAPTOP, tool_version="0.1.0")
-        for phase in plan.phases:
-            if attempt.startswith("2") and phase.name in ("claim", "safeguard", "stage", "resolve", "stop", "down"):
-                continue
-            tell("phase", phase=phase.name)
-            for step in phase.steps:
-                tell("step-started", step=step.id, attempt=attempt)
-                now_s += 1
-                fails = phase.name == "keep" and attempt.startswith("1")
-                tell("step-ended", step=step.id, attempt=attempt, ok=not fails, reason=reason if fails else "")
-            if phase.name == "keep" and attempt.startswith("1"):
-                break
-            tell("barrier", phase=phase.name, answer="yes")
-        tell("attempt-ended", exit_code=0 if attempt.startswith("2") else 10, error=reason if attempt[0] == "1" else "")
-        now_s += 86400
-    return events
-
-
-def report_of(plan: Plan, reason: str = "exit 1: no space left") -> Report:
-    end = End(Result(proof=PROOF), 251.0)
-    return make_report(plan, history(plan, reason=reason), "2026-11-22T04:00:00Z", BEGAN_S + 200000, end=end)
 
 
 class Reader(HTMLParser):

@@ -20,8 +20,8 @@ from orchestrator.core.report.plan import NO_RETURN
 from orchestrator.core.text import quoted
 from orchestrator.distros import KUBLR
 from orchestrator.etcd.volumes import Volume
-from tests.unit import builders
-from tests.unit.screens import Printed
+from tests.support import builders
+from tests.support.screens import Printed
 
 
 @pytest.fixture

@@ -6,7 +6,7 @@ from orchestrator.adapters.screen.pieces import print_pairs
 from orchestrator.core.report.recovery import recovery_json, recovery_lines, result_lines
 from orchestrator.core.snapshots.recovery import Fate, Item, Recovery, in_order
 from orchestrator.etcd.registry import ObjectKey
-from tests.unit.screens import Printed, assert_golden
+from tests.support.screens import Printed, assert_golden
 
 PASSWORD = {"data": {"password": "hunter2"}}
 

@@ -15,9 +15,9 @@ from orchestrator.adapters.screen.live import LiveReporter
 from orchestrator.adapters.screen.plan_tables import print_plan
 from orchestrator.adapters.screen.run_tables import print_result, print_status
 from orchestrator.core.runs.timeline import Outage
-from tests.unit import builders
-from tests.unit.core.report import test_findings, test_run
-from tests.unit.screens import StillClock, assert_golden, text_of
+from tests.support import builders
+from tests.support.screens import StillClock, assert_golden, text_of
+from tests.unit.core.report import sample_findings, sample_run
 
 PLAN = builders.plan(views=builders.masters(3, resolving=False, quorum=True), overrides=frozenset(("quorum-healthy",)))
 """All phases have something to say: a quorum is overridden, names are missing, workers are rebooted."""
@@ -34,18 +34,18 @@ def show_brief(console: Console) -> None:
 
 
 def show_check(console: Console) -> None:
-    print_findings(console, test_findings.FINDINGS, test_findings.HOSTS)
+    print_findings(console, sample_findings.FINDINGS, sample_findings.HOSTS)
 
 
 def show_status(console: Console) -> None:
-    hosts = test_run.in_stop()
-    claims = {name: test_run.claim(75) for name in hosts.plan.masters}
-    found = test_run.outlook_of(hosts, claims, Outage(0))
+    hosts = sample_run.in_stop()
+    claims = {name: sample_run.claim(75) for name in hosts.plan.masters}
+    found = sample_run.outlook_of(hosts, claims, Outage(0))
     print_status(console, hosts.plan, hosts.records, claims, "prod-1.yml", found)
 
 
 def show_result(console: Console) -> None:
-    print_result(console, builders.plan(), test_run.good_result(), 251.0, "prod-1.yml")
+    print_result(console, builders.plan(), sample_run.good_result(), 251.0, "prod-1.yml")
 
 
 def show_live(console: Console) -> None:
@@ -89,7 +89,7 @@ def shown(name: str, width: int, *, colour: bool = False) -> str:
 
 def masked(text: str) -> str:
     """The text without the names of plans, which change with every script that they carry."""
-    for plan in (PLAN, test_run.in_stop().plan):
+    for plan in (PLAN, sample_run.in_stop().plan):
         text = text.replace(plan.sha256[:12], "PLAN-SHA-256")
     return text
 

@@ -13,7 +13,7 @@ from orchestrator.core.runs.late import why_not_late
 from orchestrator.core.runs.way_out import way_out
 from orchestrator.distros import KUBEADM
 from orchestrator.etcd.details import Bump
-from tests.unit.builders import LAPTOP, RUN, altered, inventory, masters, plan, self_contained, snapshot_facts
+from tests.support.builders import LAPTOP, RUN, altered, inventory, masters, plan, self_contained, snapshot_facts
 
 TOOL = Tool(ToolPlace.HOST, "/usr/local/bin/etcdutl", "3.5.21")
 VIEWS = {name: altered(self_contained(view), tools=(TOOL,)) for name, view in masters(quorum=True).items()}

@@ -9,7 +9,7 @@ from orchestrator.core.plans.undo.rollback import check_rollback
 from orchestrator.core.report.runs import left_lines, outcome, run_rows, runs_json
 from orchestrator.core.runs.past import Seen, finished_with, past_runs
 from orchestrator.core.runs.timeline import moment
-from tests.unit import builders
+from tests.support import builders
 
 PLAN = builders.plan(views=builders.masters(quorum=True))
 DONE = tuple(ActRecord(step, 1, ActState.ENDED, 0) for step in ("claim.take", "start.lift", "release.claim"))

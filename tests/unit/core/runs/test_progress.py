@@ -27,7 +27,7 @@ from orchestrator.core.runs.status import forgotten, phase_states
 from orchestrator.core.text import one_per_line
 from orchestrator.core.timeouts import STAGGER_S
 from orchestrator.errors import HaltedError, LockedError, OrchestratorError, UnprovenError, UnreachableError, ours
-from tests.unit.builders import inventory, masters, plan
+from tests.support.builders import inventory, masters, plan
 
 
 def step(name: str = "keep.copy", host: str = "master-1", *, rerunnable: bool = False, push: bool = False) -> Step:

@@ -6,7 +6,7 @@ from typing import Any
 
 from orchestrator.core.model.outcome import ActRecord, ActState
 from orchestrator.core.runs.timeline import Event, Outage, all_attempts, in_time, marker_events, outage, spans
-from tests.unit import builders
+from tests.support import builders
 
 PLAN = builders.plan()
 

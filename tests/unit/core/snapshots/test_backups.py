@@ -28,7 +28,7 @@ from orchestrator.core.snapshots.backups import (
     to_remove,
 )
 from orchestrator.errors import RefusedError, UsageError, ours
-from tests.unit.builders import altered, inventory, masters, snapshot_facts
+from tests.support.builders import altered, inventory, masters, snapshot_facts
 
 DAY_S = 86_400.0
 NOW_S = 100 * DAY_S

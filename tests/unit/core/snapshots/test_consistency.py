@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from orchestrator.core.snapshots.consistency import Common, Content, common_of, compare
 from orchestrator.etcd.snapshot import SnapshotFacts
-from tests.unit.builders import snapshot_facts
+from tests.support.builders import snapshot_facts
 
 ALL = ("master-1", "master-2", "master-3")
 AT = Common(100, 40)

@@ -10,8 +10,8 @@ import pytest
 import yaml
 
 from orchestrator.core.snapshots.schedule_status import prometheus, statuses
-from tests.docs.markdown import ROOT, read
-from tests.unit.core.snapshots.test_schedules import WELL, standing
+from tests.unit.core.snapshots.sample_schedule import WELL, standing
+from tools.docs.markdown import ROOT, read
 
 ALERTS: list[dict[str, Any]] = [
     rule for group in yaml.safe_load(read(ROOT / "docs/monitoring/alerts.yml"))["groups"] for rule in group["rules"]

@@ -25,8 +25,9 @@ from orchestrator.core.snapshots.schedule_status import (
 from orchestrator.core.snapshots.schedules import Terms, calendar, diff, parse_period, wanted
 from orchestrator.distros import KUBLR
 from orchestrator.errors import RefusedError, UsageError
-from tests.facts_text import facts_text
-from tests.unit import builders
+from tests.support import builders
+from tests.support.facts_text import facts_text
+from tests.unit.core.snapshots.sample_schedule import WELL, standing
 
 TERMS = Terms(period_s=6 * 3600, on=2, folder="/var/backups/etcd-prod-1", keep=3)
 HOUR = 3600
@@ -191,13 +192,6 @@ def test_a_diff_names_host_and_path_and_nothing_where_nothing_changes() -> None:
     assert all(not line.startswith("+") or line.startswith("+++ /dev/null") for line in diff(texts, {}, "master-1"))
 
 
-def standing(host: str = "master-1", **changed: Any) -> MasterSchedule:
-    well = MasterSchedule(host, {"a": "b"}, active=True, now_s=100_000, good_s=96_400, size_bytes=5, took_s=2)
-    well = replace(well, name="prod-1-x", last="good", last_s=96_400)
-    return replace(well, **changed)
-
-
-WELL = VerificationStatus(good_at_s=92_800, age_s=7200, name="prod-1-w", revision=7, last="good", overdue=False)
 FAILED = WELL.model_copy(update={"last": "failed it is damaged"})
 OVERDUE = WELL.model_copy(update={"overdue": True})
 LIMITS = {"warn_after_s": 2 * HOUR, "critical_after_s": 4 * HOUR}

@@ -1,0 +1,15 @@
+"""The Containerfile on Debian. Its own base image cannot be had without a registry: the lab's stands in for it."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.e2e.lab.commands import run
+from tests.support.containerfile import RUNS
+
+
+@pytest.mark.usefixtures("lab")
+def test_its_user_can_be_created() -> None:
+    (create,) = (command for command in RUNS if "useradd" in command)
+    script = f"userdel ops && {create} && id -u operator"
+    assert run(["docker", "run", "--rm", "--network=none", "lab-node", "sh", "-c", script]) == "1000\n"

@@ -1,0 +1,36 @@
+"""`fleet` on live hosts: from this machine, and by Dask workers."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable
+from contextlib import ExitStack
+from pathlib import Path
+
+import pytest
+
+from tests.e2e.lab.laptop import Laptop
+from tests.support.dask_workers import dask_workers
+
+pytestmark = [pytest.mark.paths, pytest.mark.usefixtures("fresh")]
+
+
+@pytest.mark.parametrize("by", ["this machine", "Dask"])
+def test_live_cluster_is_checked_and_backed_up(
+    by: str, laptop: Laptop, inventory: Callable[..., Path], tmp_path: Path
+) -> None:
+    fleet = tmp_path / "fleet" / "fleet.yml"
+    fleet.parent.mkdir()
+    inventory(lambda _: None).rename(fleet.with_name("lab.yml"))
+    fleet.write_text(f"format: 1\nclusters: [{{inventories: [lab.yml], backups: {tmp_path}/backups}}]\n")
+    with ExitStack() as started:
+        options = ["--json"]
+        if by == "Dask":
+            scheduler = started.enter_context(dask_workers(tmp_path, fleet.parent, ("lab",), laptop.environment()))
+            laptop.variables = scheduler.environment
+            options += ["--scheduler", scheduler.address]
+        for action in ("check", "backup", "verify", "status"):
+            ended = laptop.run("fleet", action, fleet, *options)
+            assert ended.code == 0, ended
+            assert [it["verdict"] for it in json.loads(ended.out)["clusters"]] == ["good"]
+    assert len(list(tmp_path.glob("backups/*.db"))) == 1

@@ -1,0 +1,33 @@
+"""How often the hosts are asked before a run begins: on a slow line the operator waits for each question."""
+
+from __future__ import annotations
+
+import sys
+from dataclasses import replace
+from pathlib import Path
+
+from orchestrator.errors import NotConfirmedError
+from tests.e2e.lab.lab import Lab
+from tests.e2e.lab.laptop import Laptop
+from tests.e2e.lab.truth import Backup
+
+MASTERS = 3
+
+
+def test_plan_and_apply_look_once(fresh: Lab, laptop: Laptop, backup: Backup, tmp_path: Path) -> None:
+    log, saved = tmp_path / "calls.jsonl", tmp_path / "restore.plan"
+    traced = replace(
+        laptop,
+        program=(sys.executable, "-m", "tools.bench.traced", str(log)),
+        variables={"PYTHONPATH": str(Path(__file__).parents[3])},
+    )
+
+    def calls(*words: str | Path, code: int = 0) -> int:
+        ended = traced.run(*words, "-i", fresh.inventory)
+        assert ended.code == code, ended
+        return len(log.read_text().splitlines())
+
+    one_look = calls("check")
+    planning = calls("plan", "--snapshot", backup.path, "--override", "quorum-healthy", "-o", saved)
+    assert planning == one_look + MASTERS + 1  # each master's ways to the others, and one page of live keys
+    assert calls("apply", saved, code=NotConfirmedError.exit_code) == one_look

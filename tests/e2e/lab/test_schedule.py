@@ -1,0 +1,140 @@
+"""Scheduled backups on masters: a timer starts one, and a restore uses it."""
+
+from __future__ import annotations
+
+import json
+import shutil
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from orchestrator.core.snapshots.backups import ScheduledFacts, read_facts
+from orchestrator.core.snapshots.schedules import calendar, parse_period
+from tests.e2e.lab import truth
+from tests.e2e.lab.commands import run, wait
+from tests.e2e.lab.hosts import MASTERS
+from tests.e2e.lab.lab import Lab
+from tests.e2e.lab.laptop import Laptop
+from tests.e2e.lab.truth import Backup
+
+pytestmark = pytest.mark.paths
+
+LATER = "/registry/configmaps/default/later"
+UNITS = (
+    "ls /etc/systemd/system/orchestrator-backup-* /etc/systemd/system/timers.target.wants/orchestrator-* 2>/dev/null"
+)
+
+
+def status(lab: Lab, laptop: Laptop) -> list[dict[str, Any]]:
+    ended = laptop.run("backup", "status", "-i", lab.inventory, "--json")
+    assert ended.code == 0, ended
+    found: list[dict[str, Any]] = json.loads(ended.out)["masters"]
+    return found
+
+
+def test_a_scheduled_backup_fires_and_is_restored(
+    fresh: Lab, laptop: Laptop, other_laptop: Laptop, backup: Backup
+) -> None:
+    """The laptop that restores it dies, and another continues."""
+    lab, arguments = fresh, ("-i", fresh.inventory, "--every", "1m", "--on", "2", "--folder", "/var/backups/lab")
+    assert laptop.run("backup", "status", "-i", lab.inventory, "--nagios").code == 3
+    for period in ("1m", "15m", "1h", "6h", "24h", "1d"):
+        lab.exec(MASTERS[0].name, ["systemd-analyze", "calendar", calendar(parse_period(period), 30)])
+    shown = laptop.run("backup", "schedule", *arguments, "--dry-run")
+    assert "+OnCalendar=*-*-* *:00/1:30" in shown.out, shown
+    assert not lab.succeeds(MASTERS[0].name, ["sh", "-c", UNITS])
+    done = laptop.run("backup", "schedule", *arguments, "--confirm", "lab")
+    assert done.code == 0, done
+    again = laptop.run("backup", "schedule", *arguments, "--confirm", "lab")
+    assert (again.code, "nothing to change" in again.out) == (0, True), again
+    assert [lab.succeeds(master.name, ["sh", "-c", UNITS]) for master in MASTERS] == [True, True, False]
+    deadline = time.monotonic() + 150
+    while sum(it["good_at_s"] is not None for it in status(lab, laptop)) < 2:
+        assert time.monotonic() < deadline, status(lab, laptop)
+        time.sleep(5)
+    nagios = laptop.run("backup", "status", "-i", lab.inventory, "--nagios")
+    assert (nagios.code, nagios.out.startswith("ETCD BACKUP OK")) == (0, True), nagios
+    ended = laptop.run("backup", "schedule", "-i", lab.inventory, "--remove", "--confirm", "lab")
+    assert ended.code == 0, ended
+    assert not any(lab.succeeds(master.name, ["sh", "-c", UNITS]) for master in MASTERS)
+
+    (path,) = lab.exec(MASTERS[0].name, ["sh", "-c", "ls /var/backups/lab/*.db | tail -n 1"]).split()
+    lab.put(LATER, "written after the backup")
+    source = f"{MASTERS[0].name}:{path}"
+    whole = laptop.run("snapshot", "verify", source, "-i", lab.inventory)
+    assert whole.code == 0, whole
+    facts = read_facts(lab.exec(MASTERS[0].name, ["cat", path.replace(".db", ".json")]).encode())
+    assert isinstance(facts, ScheduledFacts)
+    assert (facts.cluster, facts.host, facts.member) == ("lab", MASTERS[0].name, MASTERS[0].member)
+    assert facts.cluster_id == lab.hashkv(MASTERS[0].name).cluster_id
+    assert facts.etcd_version
+    planned = laptop.run("plan", "-i", lab.inventory, "--snapshot", source, "--override", "quorum-healthy", "--json")
+    assert not {"other-facts", "changed-since"} & {it["name"] for it in json.loads(planned.out)["plan"]["findings"]}, (
+        planned
+    )
+    over = ("--override", "quorum-healthy", "--confirm", "lab")
+    with other_laptop.start("restore", "-i", lab.inventory, "--snapshot", source, *over) as process:
+        process.until("down.unit.docker acting")
+        process.kill()
+    truth.fall_silent(lab)
+    resumed = laptop.run("resume", "-i", lab.inventory, "--confirm", "lab")
+    assert resumed.code == 0, resumed
+    assert lab.range(LATER) == {}
+    assert len(truth.hashes(lab)) == 1
+    assert backup.path.exists()
+
+
+HEAD, FOLDER = MASTERS[0].name, "/var/backups/daily"
+BACKUP, VERIFY = "orchestrator-backup-lab.service", "orchestrator-verify-lab.service"
+
+
+@contextmanager
+def scheduled(lab: Lab, laptop: Laptop, *options: str) -> Iterator[None]:
+    """Daily backups on the first master: the test starts their units."""
+    command = ("backup", "schedule", "-i", lab.inventory, "--confirm", "lab")
+    done = laptop.run(*command, "--every", "1d", "--on", "1", "--folder", FOLDER, *options)
+    assert done.code == 0, done
+    try:
+        yield
+    finally:
+        laptop.run(*command, "--remove")
+        lab.exec(HEAD, ["rm", "-rf", FOLDER])
+
+
+def test_a_master_verifies_its_backup_and_reports_a_damaged_one(fresh: Lab, laptop: Laptop) -> None:
+    nagios = ("backup", "status", "-i", fresh.inventory, "--nagios")
+    with scheduled(fresh, laptop, "--verify", "7d"):
+        for unit in (BACKUP, VERIFY):
+            fresh.exec(HEAD, ["systemctl", "start", unit])
+        assert fresh.exec(HEAD, ["cat", f"{FOLDER}/.verify.last"]).split()[1:] == ["good"]
+        assert laptop.run(*nagios).code == 0
+        fresh.exec(HEAD, ["sh", "-c", f"truncate -s -512 {FOLDER}/*.db"])
+        assert not fresh.succeeds(HEAD, ["systemctl", "start", VERIFY])
+        warned = laptop.run(*nagios)
+        assert (warned.code, f"problems on {HEAD}" in warned.out) == (1, True), warned
+
+
+def test_an_encrypted_backup_follows_one_that_lost_power(fresh: Lab, laptop: Laptop, tmp_path: Path) -> None:
+    """The clear text that the power cut has left is gone when the host has started."""
+    key, age = tmp_path / "key.txt", "/usr/local/bin/age"
+    clear = ["find", FOLDER, truth.STATE, "-type", "f", "-size", "+1M", "!", "-name", "*.age"]
+    run(["age-keygen", "-o", str(key)])
+    run(["docker", "cp", str(shutil.which("age")), f"{fresh.container(HEAD)}:{age}.real"])
+    held = f'#!/bin/sh\n[ ! -e /run/hold-age ] || exec sleep 600\nexec {age}.real "$@"\n'
+    fresh.exec(HEAD, ["sh", "-c", f"cat >{age} && chmod 755 {age}"], held.encode())
+    with scheduled(fresh, laptop, "--encrypt-to", run(["age-keygen", "-y", str(key)]).strip()):
+        fresh.exec(HEAD, ["sh", "-c", f"touch /run/hold-age && systemctl start --no-block {BACKUP}"])
+        wait(lambda: fresh.succeeds(HEAD, ["pgrep", "-fx", "sleep 600"]), "the encryption")
+        assert {path.startswith(truth.STATE) for path in fresh.exec(HEAD, clear).split()} == {True}
+        fresh.reboot(HEAD)
+        fresh.wait_healthy()
+        assert fresh.exec(HEAD, clear) == ""
+        fresh.exec(HEAD, ["systemctl", "start", BACKUP])
+        assert fresh.exec(HEAD, clear) == ""
+        (path,) = fresh.exec(HEAD, ["find", FOLDER, "-name", "*.age"]).split()
+        whole = laptop.run("snapshot", "verify", f"{HEAD}:{path}", "-i", fresh.inventory, "--identity", key)
+        assert whole.code == 0, whole

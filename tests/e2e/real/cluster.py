@@ -1,0 +1,227 @@
+"""The real lab: the cluster on its hosts, and its judges: kubectl and etcdctl, never the product."""
+
+from __future__ import annotations
+
+import http.client
+import json
+import os
+import ssl
+from collections.abc import Callable, Iterable, Mapping
+from contextlib import closing
+from dataclasses import dataclass, field
+from hashlib import sha256
+from pathlib import Path
+from typing import Any
+
+import yaml
+
+from tests.e2e.lab.commands import LabError, run, wait
+from tests.e2e.lab.hosts import Host
+from tests.e2e.real import hybrid, kubeadm, kublr
+from tests.e2e.real.build import Versions, build, programs
+from tests.e2e.real.hosts import ENDPOINT, PATIENCE_S, Hosts, Machines, say
+from tests.e2e.real.images import build_host_image, pod_images
+from tests.e2e.real.layout import Layout
+
+HERE = Path(__file__).parent
+LAYOUTS = {it.name: it for it in (kubeadm.LAYOUT, kublr.LAYOUT, hybrid.LAYOUT, hybrid.APART, hybrid.DOCKER)}
+_TOOLS = ("kubectl", "kubeadm", "etcdctl", "etcdutl", "informer")
+
+
+@dataclass(frozen=True, slots=True)
+class Real:
+    """One real cluster."""
+
+    machines: Machines = field(default_factory=Machines)
+    versions: Versions = field(default_factory=Versions)
+    layout: Layout = kubeadm.LAYOUT
+
+    @classmethod
+    def from_environment(cls) -> Real:
+        """What LAYOUT, KUBERNETES, ETCD, REAL and REAL_SUBNET name."""
+        name = os.environ.get("LAYOUT") or kubeadm.LAYOUT.name
+        if name not in LAYOUTS:
+            raise LabError(f"unknown layout: {name} (known: {', '.join(LAYOUTS)})")
+        layout = LAYOUTS[name]
+        return cls(Machines.from_environment(layout.hosts), Versions.from_environment(), layout)
+
+    @property
+    def folder(self) -> Path:
+        return self.machines.folder
+
+    @property
+    def inventory(self) -> Path:
+        return self.folder / "inventory.yml"
+
+    @property
+    def hosts(self) -> Hosts:
+        return self.machines.hosts
+
+    def api_endpoint(self, host: str) -> str:
+        """ADDRESS:PORT of that host's API server."""
+        return f"{self.machines.addresses[host]}:{self.layout.api_port}"
+
+    # -- coming and going
+
+    def up(self) -> None:
+        """Brings the cluster up. One that is current and healthy is left alone."""
+        run(["sh", str(HERE.parent / "lab" / "engine.sh")])
+        if self.is_up():
+            return
+        built = build(self.versions)
+        build_host_image()
+        images = pod_images(self.versions, built)
+        self.down()
+        say(f"starting {len(self.hosts.all)} hosts")
+        self.machines.up(lambda host: self._installed(host, built))
+        self.layout.bring_up(self.machines, self.versions, images)
+        self._take_credentials()
+        self._write_inventory()
+        say("waiting for every API server and every node")
+        self.wait_healthy()
+        (self.folder / "recipe").write_text(self._recipe())
+
+    def down(self) -> None:
+        """Removes everything but what runs have left in the folder, and the caches."""
+        self.machines.down()
+
+    def is_up(self) -> bool:
+        """Whether it is up, made from the present sources, and healthy."""
+        mark = self.folder / "recipe"
+        is_current = mark.exists() and mark.read_text() == self._recipe()
+        return is_current and self.machines.running() and self.is_healthy()
+
+    def _installed(self, host: Host, built: Mapping[str, Path]) -> dict[str, Path]:
+        """What a host has outside of containers, by its path there."""
+        kubernetes = {f"/usr/bin/{name}": built[name] for name in ("kubelet", "kubeadm", "kubectl")}
+        etcd = {f"/usr/local/bin/{name}": built[name] for name in self.layout.etcd_programs}
+        return (kubernetes if host in self.hosts.nodes else {}) | (etcd if host in self.hosts.masters else {})
+
+    def _recipe(self) -> str:
+        """A hash of everything that the cluster is made of."""
+        sources = [*(HERE / "host").iterdir(), *(HERE / "images").iterdir(), *self.layout.sources]
+        sources += [HERE / name for name in ("hosts.py", "cluster.py", "kubeadm.py")]
+        parts = [self.layout.name.encode()]
+        parts += [str(program).encode() for program in programs(self.versions).values()]
+        parts += [path.read_bytes() for path in sorted(sources)]
+        return sha256(b"\0".join(parts)).hexdigest()
+
+    def _take_credentials(self) -> None:
+        """The administrator's kubeconfig and a client certificate for etcd, and the tools that use them."""
+        server, master = self.hosts.servers[0].name, self.hosts.masters[0].name
+        etcd = zip(("etcd-ca.crt", "etcd-client.crt", "etcd-client.key"), self.layout.etcd_client, strict=True)
+        for name, host, path in (("admin.conf", server, self.layout.admin), *((it, master, at) for it, at in etcd)):
+            copy = self.folder / name
+            copy.touch(mode=0o600)
+            content = self.machines.read(host, path)
+            if name == "admin.conf":  # the endpoint's name means nothing on this machine
+                content = content.replace(ENDPOINT.encode(), self.machines.addresses[server].encode())
+            copy.write_bytes(content)
+        (self.folder / "bin").mkdir(exist_ok=True)
+        built = programs(self.versions)
+        for name in _TOOLS:
+            (self.folder / "bin" / name).symlink_to(built[name])
+
+    def _write_inventory(self) -> None:
+        groups = {"masters": self.hosts.masters, "workers": self.hosts.workers}
+        if apart := [host for host in self.hosts.servers if host not in self.hosts.masters]:
+            groups["api_servers"] = tuple(apart)
+        document = {
+            "format": 1,
+            "cluster": self.machines.name,
+            "distribution": self.layout.distribution,
+            "policies": {"volumes": "none", "workers": {"restart": "services"}},
+            "defaults": {"key": "id_ed25519", "known_hosts": ["known_hosts"], "config": "none", "user": "ops"},
+            **{group: {"hosts": {host.name: self._address(host) for host in some}} for group, some in groups.items()},
+        }
+        self.inventory.write_text(yaml.safe_dump(document, sort_keys=False))
+
+    def _address(self, host: Host) -> dict[str, str]:
+        return {"address": self.machines.addresses[host.name]}
+
+    def destroy_data(self, host: str) -> None:
+        """Remove a member's data while it runs, and kill it."""
+        end = 'for it in /proc/[0-9]*; do [ "$(cat $it/comm)" != etcd ] || kill -9 ${it#/proc/}; done'
+        self.machines.shell(host, f"rm -rf {self.layout.data}/member; {{ {end}; }} 2>/dev/null; true")
+
+    # -- the judges
+
+    def kubectl(self, *arguments: str, host: str = "", stdin: bytes = b"") -> str:
+        """What kubectl prints, asked of one host's API server, by default the first."""
+        server = f"https://{self.api_endpoint(host or self.hosts.servers[0].name)}"
+        command = [str(self.folder / "bin" / "kubectl"), "--kubeconfig", str(self.folder / "admin.conf")]
+        return run([*command, "--server", server, "--request-timeout=30s", *arguments], stdin, within_s=PATIENCE_S)
+
+    def objects(self, kind: str, host: str = "") -> dict[str, dict[str, Any]]:
+        """Every object of a kind by `namespace/name`, as one API server shows it."""
+        listed = json.loads(self.kubectl("get", kind, "--all-namespaces", "--output=json", host=host))["items"]
+        return {f"{it['metadata'].get('namespace', '')}/{it['metadata']['name']}": it for it in listed}
+
+    def etcdctl(self, *arguments: str, host: str = "") -> Any:
+        """The JSON that etcdctl prints, asked of one master's member, by default the first."""
+        environment = {
+            "ETCDCTL_ENDPOINTS": f"https://{self.machines.addresses[host or self.hosts.masters[0].name]}:2379",
+            "ETCDCTL_CACERT": str(self.folder / "etcd-ca.crt"),
+            "ETCDCTL_CERT": str(self.folder / "etcd-client.crt"),
+            "ETCDCTL_KEY": str(self.folder / "etcd-client.key"),
+        }
+        command = [str(self.folder / "bin" / "etcdctl"), "--write-out=json", *arguments]
+        return json.loads(run(command, environment=environment, within_s=PATIENCE_S))
+
+    def keys(self, prefix: str, host: str = "") -> dict[str, str]:
+        """Every key below a prefix with its value, both base64, by a serializable read of one member's own store."""
+        answer = self.etcdctl("get", "--prefix", "--consistency=s", prefix, host=host)
+        return {pair["key"]: pair.get("value", "") for pair in answer.get("kvs", ())}
+
+    def leader(self) -> str:
+        """The master whose member leads. Raises LabError when none says so."""
+        for master in self.hosts.masters:
+            (answer,) = self.etcdctl("endpoint", "status", host=master.name)
+            if answer["Status"]["leader"] == answer["Status"]["header"]["member_id"]:
+                return master.name
+        raise LabError("no member leads")
+
+    def ready(self, host: str, within_s: float = 5) -> bool:
+        """Whether that host's API server answers /readyz with ok."""
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        context.check_hostname, context.verify_mode = False, ssl.CERT_NONE  # the address says who answers
+        try:
+            with closing(
+                http.client.HTTPSConnection(self.api_endpoint(host), timeout=within_s, context=context)
+            ) as connection:
+                connection.request("GET", "/readyz")
+                return connection.getresponse().status == 200
+        except (OSError, http.client.HTTPException):
+            return False
+
+    def is_healthy(self) -> bool:
+        """Every API server and every member answers, and every node is Ready."""
+        try:
+            if not all(self.ready(host.name) for host in self.hosts.servers):
+                return False
+            for master in self.hosts.masters:
+                self.etcdctl("endpoint", "health", host=master.name)
+            return set(self._ready_nodes()) == {host.name for host in self.hosts.nodes}
+        except (LabError, OSError, json.JSONDecodeError):
+            return False
+
+    def wait_healthy(self) -> None:
+        wait(self.is_healthy, "healthy cluster", PATIENCE_S)
+
+    def wait(self, holds: Callable[[], bool], what: str, within_s: float = PATIENCE_S) -> None:
+        """Waits until it holds. A judge that gets no answer has not seen it hold."""
+
+        def answered() -> bool:
+            try:
+                return holds()
+            except LabError as error:
+                say(f"no answer yet: {str(error).splitlines()[-1]}")
+                return False
+
+        wait(answered, what, within_s)
+
+    def _ready_nodes(self) -> Iterable[str]:
+        for node in self.objects("nodes").values():
+            conditions = {it["type"]: it["status"] for it in node["status"]["conditions"]}
+            if conditions.get("Ready") == "True":
+                yield node["metadata"]["name"]

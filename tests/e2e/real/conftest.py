@@ -1,0 +1,60 @@
+"""The real cluster for the tests: brought up once, never skipped."""
+
+from __future__ import annotations
+
+import os
+import time
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from tests.e2e.lab.commands import LabError
+from tests.e2e.lab.laptop import Laptop
+from tests.e2e.real.cluster import Real
+from tests.e2e.real.page import record_tests
+from tests.e2e.real.scene import Scene
+
+_BEGAN_S = time.monotonic()
+
+
+def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter, config: pytest.Config) -> None:
+    """With RECORD=1, writes how the tests ended into docs/evidence/real.md. Disasters have a page of their own."""
+    if os.environ.get("RECORD") and not any("disasters" in it for it in config.args):
+        ends = {end: len(terminalreporter.getreports(end)) for end in ("passed", "failed", "error")}
+        passed = f"{ends['passed']} of {sum(ends.values())}"
+        real = Real.from_environment()
+        took = f"{(time.monotonic() - _BEGAN_S) / 60:.0f} min"
+        record_tests(real.layout.name, real.versions.kubernetes, real.versions.etcd, (passed, took))
+
+
+@pytest.fixture(scope="session")
+def real() -> Iterator[Real]:
+    """The cluster that LAYOUT, KUBERNETES, ETCD, REAL and REAL_SUBNET name. One that was up before stays up."""
+    try:
+        real = Real.from_environment()
+        was_up = real.is_up()
+        real.up()
+    except LabError as error:
+        pytest.fail(f"the real lab cannot run here: {error}", pytrace=False)
+    yield real
+    if not was_up:
+        real.down()
+
+
+@pytest.fixture
+def laptop(real: Real, tmp_path: Path) -> Laptop:
+    return Laptop(tmp_path / "laptop", None)
+
+
+@pytest.fixture(scope="session")
+def stage(real: Real) -> Scene:
+    """The one scene of all tests: its backup is taken once."""
+    return Scene(real)
+
+
+@pytest.fixture
+def scene(stage: Scene, laptop: Laptop, tmp_path_factory: pytest.TempPathFactory) -> Scene:
+    """A cluster that has moved on since its backup."""
+    stage.prepare(laptop, tmp_path_factory.mktemp("backup"))
+    return stage

@@ -1,0 +1,95 @@
+"""What happens to a cluster's hosts during a run: power cuts, killed programs, cut networks, full disks."""
+
+from __future__ import annotations
+
+import threading
+from dataclasses import dataclass, field
+
+from tests.e2e.lab.commands import run
+from tests.e2e.real.cluster import Real
+from tests.e2e.real.hosts import say
+
+STATE = "/var/lib/orchestrator"
+LAPTOP, REBOOT, FREEZE, CUT, FULL = "kill of the laptop", "reboot", "freeze", "cut network", "full disk"
+KILLS = {
+    "kill of kubelet": "kubelet",
+    "kill of containerd": "containerd",
+    "kill of etcd": "etcd",
+    "kill of the API server": "kube-apiserver",
+}
+"""Faults that end a program, and its name as /proc/PID/comm has it."""
+LASTING = (REBOOT, FREEZE, CUT, FULL)
+
+
+@dataclass(frozen=True, slots=True)
+class Fault:
+    """Something that begins ``after_s`` seconds after ``phase`` has begun. ``lasts_s`` is 0 if it does not last."""
+
+    kind: str
+    host: str
+    phase: str
+    after_s: float
+    lasts_s: float = 0.0
+
+    def __str__(self) -> str:
+        where = f" on {self.host}" if self.host else ""
+        lasts = f" for {self.lasts_s:.0f} s" if self.lasts_s else ""
+        return f"{self.kind}{where}{lasts} in {self.phase}"
+
+
+@dataclass(slots=True)
+class Faults:
+    """Begins faults and ends those that last."""
+
+    real: Real
+    _lasting: list[threading.Timer] = field(default_factory=list)
+
+    def prepare(self, faults: tuple[Fault, ...]) -> None:
+        """Gives a host whose disk will be full a small one for the files of runs: the real one is this machine's."""
+        for fault in faults:
+            if fault.kind == FULL:
+                self._shell(fault.host, f"mkdir -p {STATE} && mount -t tmpfs -o size=100m,mode=700 tmpfs {STATE}")
+
+    def begin(self, fault: Fault) -> None:
+        say(f"fault: {fault}")
+        if fault.kind == REBOOT:
+            self.real.machines.kill(fault.host)
+        elif fault.kind == FREEZE:
+            run(["docker", "pause", self.real.machines.container(fault.host)])
+        elif fault.kind == CUT:
+            self._shell(fault.host, " && ".join(f"ip route add blackhole {half}" for half in self._halves()))
+        elif fault.kind == FULL:
+            self._shell(fault.host, f"dd if=/dev/zero of={STATE}/filler bs=1M 2>/dev/null; true")
+        else:  # pkill fails if the run has ended that program before
+            self._shell(fault.host, f"pkill -9 -x {KILLS[fault.kind]}; true")
+        if fault.lasts_s:
+            self._lasting.append(threading.Timer(fault.lasts_s, self._end, (fault,)))
+            self._lasting[-1].start()
+
+    def wait(self) -> None:
+        """Waits until every fault has ended."""
+        while self._lasting:
+            self._lasting.pop().join()
+
+    def tidy(self, faults: tuple[Fault, ...]) -> None:
+        """Takes the small disks away."""
+        self.wait()
+        for fault in faults:
+            if fault.kind == FULL:
+                self._shell(fault.host, f"umount -l {STATE}")
+
+    def _end(self, fault: Fault) -> None:
+        say(f"end of fault: {fault}")
+        if fault.kind in (REBOOT, FREEZE):
+            self.real.machines.wake(fault.host)
+        elif fault.kind == CUT:
+            self._shell(fault.host, " && ".join(f"ip route del blackhole {half}" for half in self._halves()))
+        else:
+            self._shell(fault.host, f"rm {STATE}/filler")
+
+    def _halves(self) -> tuple[str, str]:
+        """The network in two halves, which are more exact than its own route."""
+        return f"{self.real.machines.subnet}.0/25", f"{self.real.machines.subnet}.128/25"
+
+    def _shell(self, host: str, script: str) -> None:
+        self.real.machines.shell(host, script)

@@ -1,0 +1,122 @@
+"""LAYOUT=hybrid: etcd as a unit of systemd below the same masters' static-pod API servers, as kubespray installs it by
+default. LAYOUT=hybrid-apart: three hosts with etcd alone and no kubelet, two with API servers, and a worker.
+LAYOUT=hybrid-docker: as hybrid, but the unit starts a script that runs etcd in a Docker container."""
+
+from __future__ import annotations
+
+from functools import partial
+from pathlib import Path
+
+from tests.e2e.lab.commands import each, wait
+from tests.e2e.lab.hosts import Host
+from tests.e2e.lab.pki import Authority, Pair
+from tests.e2e.real.build import Versions
+from tests.e2e.real.hosts import PATIENCE_S, Hosts, Machines, say
+from tests.e2e.real.kubeadm import ADMIN, join_nodes
+from tests.e2e.real.layout import Layout
+
+HERE = Path(__file__).parent
+_SSL = "/etc/ssl/etcd/ssl"
+_CA = f"{_SSL}/ca.pem"
+_ADMIN = (f"{_SSL}/admin.pem", f"{_SSL}/admin-key.pem")
+_NODE = (f"{_SSL}/node.pem", f"{_SSL}/node-key.pem")
+"""kubeadm names one pair for all API servers."""
+_ONLY_ETCD = """set -eu
+systemctl disable --quiet --now kubelet containerd
+rm -rf /etc/systemd/system/kubelet.service* /etc/systemd/system/containerd.service
+systemctl mask --quiet containerd
+systemctl daemon-reload
+"""
+_HEALTH = ("etcdctl", "--cacert", _CA, "--cert", _ADMIN[0], "--key", _ADMIN[1], "endpoint", "health")
+
+
+def bring_up(machines: Machines, versions: Versions, images: Path, *, in_docker: bool = False) -> None:
+    """From booted hosts to a cluster whose nodes have joined."""
+    hosts = machines.hosts
+    say("starting etcd's units")
+    authority = Authority("etcd-ca")
+    client = authority.issue("kube-apiserver-etcd-client")
+    for host in hosts.control:
+        machines.write(host.name, _CA, authority.certificate, "644")
+        _write_pair(machines, host, _NODE, client)
+    if in_docker:
+        each(hosts.masters, lambda host: _install_docker(machines, host, images))
+    each(hosts.masters, lambda host: _install_etcd(machines, host, authority, "etcd-docker" if in_docker else "etcd"))
+    each(hosts.masters, lambda host: wait(lambda: machines.succeeds(host.name, _HEALTH), "etcd", PATIENCE_S))
+    # The next start is one of a member that exists.
+    existing = "sed -i 's/^\\(ETCD_INITIAL_CLUSTER_STATE\\)=.*/\\1=existing/' /etc/etcd.env"
+    each(hosts.masters, lambda host: machines.shell(host.name, existing))
+    endpoints = [f"https://{machines.addresses[host.name]}:2379" for host in hosts.masters]
+    external = {"endpoints": endpoints, "caFile": _CA, "certFile": _NODE[0], "keyFile": _NODE[1]}
+    join_nodes(machines, versions, images, {"external": external})
+
+
+def _install_docker(machines: Machines, host: Host, images: Path) -> None:
+    """Docker beside the containerd that it shares with kubelet, with etcd's image."""
+    machines.write(host.name, "/etc/systemd/system/docker.service", (HERE / "docker.service").read_bytes(), "644")
+    machines.shell(host.name, "systemctl daemon-reload && systemctl enable --quiet --now docker.socket docker.service")
+    machines.exec(host.name, ["docker", "load", "--quiet"], images.read_bytes())
+    names = machines.exec(host.name, ["docker", "image", "ls", "--format", "{{.Repository}}:{{.Tag}}"]).split()
+    (image,) = (name for name in names if "/etcd:" in name)
+    script = (HERE / "etcd-docker.sh").read_text().replace("@IMAGE@", image)
+    machines.write(host.name, "/usr/local/bin/etcd", script.replace("@MEMBER@", _member(machines, host)), "755")
+
+
+def _member(machines: Machines, host: Host) -> str:
+    return f"etcd{machines.hosts.masters.index(host) + 1}"
+
+
+def _install_etcd(machines: Machines, host: Host, authority: Authority, unit: str) -> None:
+    """The unit, its settings and certificates; started without waiting, for its start ends with a quorum."""
+    address = machines.addresses[host.name]
+    member = authority.issue(f"etcd-member-{host.name}", host.name, "localhost", "127.0.0.1", address)
+    _write_pair(machines, host, (f"{_SSL}/member-{host.name}.pem", f"{_SSL}/member-{host.name}-key.pem"), member)
+    _write_pair(machines, host, _ADMIN, authority.issue(f"etcd-admin-{host.name}"))
+    members = {_member(machines, it): machines.addresses[it.name] for it in machines.hosts.masters}
+    values = {
+        "ADDRESS": address,
+        "HOST": host.name,
+        "MEMBER": _member(machines, host),
+        "INITIAL_CLUSTER": ",".join(f"{name}=https://{address}:2380" for name, address in members.items()),
+    }
+    settings = (HERE / "etcd.env").read_text()
+    for name, value in values.items():
+        settings = settings.replace(f"@{name}@", value)
+    machines.write(host.name, "/etc/etcd.env", settings)
+    text = (HERE / f"{unit}.service").read_text().replace("@MEMBER@", _member(machines, host))
+    machines.write(host.name, "/etc/systemd/system/etcd.service", text, "644")
+    if host not in machines.hosts.nodes:
+        machines.shell(host.name, _ONLY_ETCD)
+    machines.shell(
+        host.name, "systemctl daemon-reload && systemctl enable --quiet etcd && systemctl start --no-block etcd"
+    )
+
+
+def _write_pair(machines: Machines, host: Host, paths: tuple[str, str], pair: Pair) -> None:
+    machines.write(host.name, paths[0], pair.certificate, "644")
+    machines.write(host.name, paths[1], pair.key)
+
+
+def _layout(name: str, hosts: Hosts, *, in_docker: bool = False) -> Layout:
+    return Layout(
+        name=name,
+        distribution="kubeadm",
+        bring_up=partial(bring_up, in_docker=in_docker),
+        data="/var/lib/etcd",
+        admin=ADMIN,
+        etcd_client=(_CA, *_ADMIN),
+        hosts=hosts,
+        etcd_programs=("etcdctl", "etcdutl") if in_docker else ("etcd", "etcdctl", "etcdutl"),
+        sources=tuple(HERE.glob("*.*")),
+    )
+
+
+LAYOUT = _layout("hybrid", Hosts())
+DOCKER = _layout("hybrid-docker", Hosts(), in_docker=True)
+APART = _layout(
+    "hybrid-apart",
+    Hosts(
+        masters=(Host("etcd-1", 11), Host("etcd-2", 12), Host("etcd-3", 13)),
+        servers=(Host("api-1", 14), Host("api-2", 15)),
+    ),
+)

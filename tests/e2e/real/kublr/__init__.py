@@ -1,0 +1,232 @@
+"""LAYOUT=kublr: Kublr's units, paths, pod names and API port, on containerd, with real Kubernetes and etcd.
+
+Stand-ins are the agent, etcd's start-up script (tests/standins) and the workers' static pods, which only pause. kubeadm
+only makes certificates, kubeconfigs and the API servers' manifests. Docker runs on one master and runs no pod.
+"""
+
+from __future__ import annotations
+
+import tempfile
+from hashlib import sha256
+from pathlib import Path
+from typing import Any
+
+import yaml
+
+from tests.e2e.lab.commands import each, run, wait
+from tests.e2e.lab.hosts import DATA, Host
+from tests.e2e.real.build import Versions, programs
+from tests.e2e.real.hosts import ENDPOINT, PATIENCE_S, REPOSITORY, Hosts, Machines, say
+from tests.e2e.real.images import SANDBOX
+from tests.e2e.real.kubeadm import import_images, kubelet_configuration
+from tests.e2e.real.layout import Layout
+
+_ETCD_PKI = "/etc/kubernetes/pki/etcd"
+ADMIN = "/etc/kubernetes/admin.conf"
+HERE = Path(__file__).parent
+STANDINS = REPOSITORY / "tests" / "standins"
+LAB_FILES = REPOSITORY / "tests/e2e/lab"
+_HOSTS = Hosts()
+MASTERS, WORKERS = _HOSTS.masters, _HOSTS.workers
+MEMBERS = dict(zip(MASTERS, ("etcd1", "etcd2", "etcd0"), strict=True))
+"""A member's number is not its host's, on purpose."""
+API_PORT = 443
+_WORKER_PODS = ("k8s-api-haproxy", "kube-proxy", "kublr-node-name-reporter")
+_MANIFESTS = "/etc/kubernetes/manifests"
+_CONFIG = "/root/kubeadm.yaml"
+_API = "kubeadm.k8s.io/v1beta4"
+_SHARED = tuple(
+    f"/etc/kubernetes/pki/{name}"
+    for pair in ("ca.crt ca.key", "front-proxy-ca.crt front-proxy-ca.key", "etcd/ca.crt etcd/ca.key", "sa.key sa.pub")
+    for name in pair.split()
+)
+_UNITS = f"""set -eu
+systemctl disable --quiet --now kubelet 2>/dev/null
+rm -rf /etc/systemd/system/kubelet.service*
+mkdir -p {_MANIFESTS} && chmod 700 {_MANIFESTS}
+systemctl daemon-reload
+systemctl reset-failed
+"""
+_CLIENT = f"cd {_ETCD_PKI} && for end in crt key; do cp healthcheck-client.$end client.$end; done"
+_RENAME = f"""set -eu
+cd {_MANIFESTS}
+for file in kube-*.yaml; do
+    hash=$(sha256sum <"$file" | cut -c 1-64)
+    sed "s/^  name: kube-.*/&-$hash/" "$file" >"${{file%.yaml}}.manifest"
+    rm "$file"
+done
+chmod 600 *.manifest
+"""
+
+
+def bring_up(machines: Machines, versions: Versions, images: Path) -> None:
+    """From booted hosts to a cluster whose nodes are registered."""
+    image = f"kublr.local/etcd:{versions.etcd}"
+    with tempfile.TemporaryDirectory() as folder:
+        etcd = _etcd_image(Path(folder), versions, image)
+        say("installing units, and the pods' images on every host")
+        each(_HOSTS.all, lambda host: _furnish(machines, host, versions))
+        each(_HOSTS.all, lambda host: import_images(machines, host, images))
+        each(MASTERS, lambda host: import_images(machines, host, etcd))
+    first = MASTERS[0]
+    say("making certificates and manifests")
+    _certify(machines, versions, first)
+    shared = {path: machines.read(first.name, path) for path in _SHARED}
+    for master in MASTERS[1:]:
+        for path, content in shared.items():
+            machines.write(master.name, path, content)
+    each(MASTERS[1:], lambda host: _certify(machines, versions, host))
+    for worker in WORKERS:
+        _certify_worker(machines, versions, worker)
+    each(MASTERS, lambda host: machines.write(host.name, f"{_MANIFESTS}/etcd.manifest", _etcd(machines, host, image)))
+    say("starting the agent on every host")
+    each(_HOSTS.all, lambda host: machines.exec(host.name, ["systemctl", "enable", "--quiet", "--now", "kublr"]))
+    each(MASTERS, lambda host: _wait_registered(machines, host))
+
+
+def _furnish(machines: Machines, host: Host, versions: Versions) -> None:
+    """What Kublr's installer leaves on a host, and the stand-ins."""
+    unit = "kublr-kubelet.service"
+    machines.write(host.name, f"/etc/systemd/system/{unit}", (HERE / unit).read_bytes(), "644")
+    machines.write(
+        host.name, "/etc/systemd/system/kublr.service", (LAB_FILES / "node" / "kublr.service").read_bytes(), "644"
+    )
+    machines.write(host.name, "/opt/kublr/bin/kublr", (STANDINS / "kublr").read_bytes(), "755")
+    machines.write(host.name, "/etc/kublr/standin.conf", "runtime=containerd\n")
+    machines.write(host.name, "/etc/kublr/kubelet.yaml", yaml.safe_dump(_kubelet(versions, host)))
+    if host in MASTERS:
+        machines.write(host.name, "/etc/kublr/daemon.yaml", f"etcd_storage:\n  path: {DATA}\n")
+        machines.exec(host.name, ["mkdir", "-p", "-m", "0700", DATA])
+    machines.shell(host.name, _UNITS)
+    for name in _WORKER_PODS if host in WORKERS else ():
+        machines.write(host.name, f"{_MANIFESTS}/{name}.manifest", yaml.safe_dump(_paused_pod(name)))
+    if host == MASTERS[0]:
+        machines.write(host.name, "/etc/docker/daemon.json", (LAB_FILES / "node" / "daemon.json").read_bytes())
+        machines.exec(host.name, ["systemctl", "enable", "--quiet", "--now", "docker"])
+
+
+def _paused_pod(name: str) -> dict[str, Any]:
+    """A static pod that only has the name of one of Kublr's."""
+    return {
+        "apiVersion": "v1",
+        "kind": "Pod",
+        "metadata": {"name": f"{name}-{sha256(name.encode()).hexdigest()}", "namespace": "kube-system"},
+        "spec": {"hostNetwork": True, "containers": [{"name": name, "image": SANDBOX, "imagePullPolicy": "Never"}]},
+    }
+
+
+def _kubelet(versions: Versions, host: Host) -> dict[str, Any]:
+    """kubelet's configuration, with what kubeadm would have filled in."""
+    taint = {"key": "node-role.kubernetes.io/control-plane", "effect": "NoSchedule"}
+    return {
+        **kubelet_configuration(versions),
+        "authentication": {"x509": {"clientCAFile": "/etc/kubernetes/pki/ca.crt"}, "anonymous": {"enabled": False}},
+        "authorization": {"mode": "Webhook"},
+        "containerRuntimeEndpoint": "unix:///run/containerd/containerd.sock",
+        "staticPodPath": _MANIFESTS,
+        "registerWithTaints": [taint] if host in MASTERS else [],
+    }
+
+
+def _certify(machines: Machines, versions: Versions, master: Host) -> None:
+    """Certificates, kubeconfigs and the manifests of the control plane, as kubeadm makes them for this master."""
+    machines.write(master.name, _CONFIG, yaml.safe_dump_all(_documents(machines, versions, master)))
+    for phase in ("certs", "kubeconfig", "control-plane"):
+        machines.exec(master.name, ["kubeadm", "init", "phase", phase, "all", "--config", _CONFIG])
+    # kubeadm would bind the group of admin.conf's user to a role.
+    machines.shell(master.name, f"rm {_CONFIG}; mv /etc/kubernetes/super-admin.conf {ADMIN}; {_CLIENT}")
+    machines.shell(master.name, _RENAME)
+
+
+def _certify_worker(machines: Machines, versions: Versions, worker: Host) -> None:
+    """A kubeconfig for its kubelet, made on the first master."""
+    first = MASTERS[0].name
+    documents = _documents(machines, versions, worker, advertise=MASTERS[0])
+    machines.write(first, _CONFIG, yaml.safe_dump_all(documents))
+    folder = f"/root/{worker.name}"
+    phase = ["kubeadm", "init", "phase", "kubeconfig", "kubelet", "--config", _CONFIG, "--kubeconfig-dir", folder]
+    machines.exec(first, phase)
+    machines.write(worker.name, "/etc/kubernetes/kubelet.conf", machines.read(first, f"{folder}/kubelet.conf"))
+    machines.write(worker.name, "/etc/kubernetes/pki/ca.crt", machines.read(first, "/etc/kubernetes/pki/ca.crt"))
+    machines.shell(first, f"rm -r {folder} {_CONFIG}")
+
+
+def _documents(
+    machines: Machines, versions: Versions, host: Host, advertise: Host | None = None
+) -> list[dict[str, Any]]:
+    addresses = machines.addresses
+    member = f"{MEMBERS[host]}.kublr.local" if host in MEMBERS else ""
+    names = {"serverCertSANs": [member], "peerCertSANs": [member]} if member else {}
+    return [
+        {
+            "apiVersion": _API,
+            "kind": "InitConfiguration",
+            "localAPIEndpoint": {"advertiseAddress": addresses[(advertise or host).name], "bindPort": API_PORT},
+            "nodeRegistration": {"name": host.name, "criSocket": "unix:///run/containerd/containerd.sock"},
+        },
+        {
+            "apiVersion": _API,
+            "kind": "ClusterConfiguration",
+            "kubernetesVersion": f"v{versions.kubernetes}",
+            # A master's kubelet asks its own API server, a worker's the first.
+            "controlPlaneEndpoint": f"{addresses[(advertise or host).name]}:{API_PORT}",
+            "apiServer": {"certSANs": [ENDPOINT, *addresses.values()]},
+            "etcd": {"local": {"dataDir": DATA, **names}},
+            "networking": {"podSubnet": "10.88.0.0/16"},
+        },
+    ]
+
+
+def _etcd(machines: Machines, master: Host, image: str) -> str:
+    """The manifest of etcd, as in the lab of stand-ins, with this image."""
+    members = {host: f"{name}.kublr.local" for host, name in MEMBERS.items()}
+    values = {
+        "ADDRESS": machines.addresses[master.name],
+        "MEMBER": MEMBERS[master],
+        "INITIAL_CLUSTER": ",".join(f"{MEMBERS[host]}=https://{name}:2380" for host, name in members.items()),
+        "HOST_ALIASES": "\n".join(
+            f"  - ip: {machines.addresses[host.name]}\n    hostnames:\n    - {name}" for host, name in members.items()
+        ),
+    }
+    text = (LAB_FILES / "node" / "etcd.manifest").read_text().replace("image: etcd:3.5.1", f"image: {image}")
+    for name, value in values.items():
+        text = text.replace(f"@{name}@", value)
+    return text
+
+
+def _etcd_image(folder: Path, versions: Versions, name: str) -> Path:
+    """An archive of the image: etcd, busybox and the stand-in of Kublr's start-up script."""
+    built = programs(versions)
+    context = folder / "context"
+    context.mkdir()
+    for program in ("etcd", "etcdctl", "etcdutl"):
+        (context / program).write_bytes(built[program].read_bytes())
+        (context / program).chmod(0o755)
+    (context / "etcd-pod").write_bytes((STANDINS / "etcd-pod").read_bytes())
+    (context / "etcd-pod").chmod(0o755)
+    recipe = str(LAB_FILES / "images" / "etcd.Dockerfile")
+    run(["docker", "build", "--build-arg", "BASE=lab-host", "-t", name, "-f", recipe, str(context)])
+    archive = folder / "etcd.tar"
+    run(["docker", "save", "--output", str(archive), name])
+    run(["docker", "image", "rm", name])
+    return archive
+
+
+def _wait_registered(machines: Machines, master: Host) -> None:
+    """Until this master's API server is up and has its Node."""
+    get = ["kubectl", "--kubeconfig", ADMIN, "get", "node", master.name]
+    wait(lambda: machines.succeeds(master.name, get), f"node of {master.name}", PATIENCE_S)
+
+
+LAYOUT = Layout(
+    name="kublr",
+    distribution="kublr",
+    bring_up=bring_up,
+    data=DATA,
+    admin=ADMIN,
+    etcd_client=tuple(f"{_ETCD_PKI}/{name}" for name in ("ca.crt", "client.crt", "client.key")),
+    hosts=_HOSTS,
+    api_port=API_PORT,
+    starts_with="kubelet",  # it starts etcd and the API server together
+    sources=(Path(__file__), HERE / "kublr-kubelet.service", STANDINS / "kublr", STANDINS / "etcd-pod"),
+)

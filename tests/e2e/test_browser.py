@@ -1,0 +1,45 @@
+"""The HTML report in a real browser: no error, nothing cut off on a narrow screen, and printable."""
+
+from __future__ import annotations
+
+import html
+import re
+from pathlib import Path
+
+import pytest
+
+from orchestrator.adapters.templates import read_templates
+from orchestrator.core.report.pages import HTML, page
+from tests.support import builders
+from tests.support.browser import chromium
+from tests.unit.core.report.sample_report import report_of
+
+NARROW = 400
+FRAME = """<!doctype html><title>not loaded</title>
+<iframe width={width} height=600 style="border: 0" srcdoc="{page}" onload="
+    const shown = this.contentDocument.documentElement;
+    document.title = [shown.scrollWidth, shown.querySelectorAll('svg rect').length].join(' ')"></iframe>
+"""
+"""The page on a narrow screen; its title tells how wide the page is, and how many bars it draws."""
+
+pytestmark = pytest.mark.slow
+
+
+def test_report_fits_on_a_narrow_screen(tmp_path: Path) -> None:
+    text = page(read_templates(), HTML, report_of(builders.plan()))
+    frame = tmp_path / "frame.html"
+    frame.write_text(FRAME.format(width=NARROW, page=html.escape(text)), encoding="utf-8")
+    ended = chromium(frame, "--dump-dom")
+    found = re.search(r"<title>(\d+) (\d+)</title>", ended.stdout)
+    assert found, ended
+    assert int(found[1]) <= NARROW
+    assert int(found[2]) > 20
+    assert "CONSOLE" not in ended.stderr
+
+
+def test_report_is_printed_on_a_few_pages(tmp_path: Path) -> None:
+    report = tmp_path / "report.html"
+    report.write_text(page(read_templates(), HTML, report_of(builders.plan())), encoding="utf-8")
+    chromium(report, f"--print-to-pdf={tmp_path / 'report.pdf'}")
+    pages = re.findall(rb"/Type /Page\b", (tmp_path / "report.pdf").read_bytes())
+    assert 1 <= len(pages) <= 4

@@ -1,0 +1,90 @@
+"""`python -m tests.integration.bombs NAME` parses the heaviest allowed answer of a kind, and prints its peak memory.
+
+It is a process because tracemalloc does not see what pydantic and libyaml allocate.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import importlib
+import json
+import re
+import sys
+from collections.abc import Callable
+from dataclasses import dataclass
+from functools import partial
+from pathlib import Path
+
+from orchestrator.core.checks import Method, check_all
+from orchestrator.core.cost.live_keys import read_page
+from orchestrator.core.hosts.api_calls import read_answer
+from orchestrator.core.hosts.facts import parse_facts
+from orchestrator.core.model.outcome import ANSWER_BYTES_MAX
+from orchestrator.core.model.plan import Plan
+from orchestrator.core.runs.markers import parse_acts
+from orchestrator.distros import DISTROS
+from orchestrator.distros.unit import parse_environment_file, parse_service
+from orchestrator.etcd.members import parse_members
+from orchestrator.etcd.weight import WEIGHT_MAX, model_weight, weight
+from tests.support import builders
+from tests.support.facts_text import facts_text
+from tests.unit.distros.recordings import host, recorded
+
+
+@dataclass(frozen=True)
+class Bomb:
+    """A text for a parser. ``part`` is repeated, with a number in the place of each `#`."""
+
+    parse: Callable[[str], object]
+    part: str
+    head: str = ""
+    tail: str = ""
+    weigh: Callable[[bytes], int] = weight
+
+    def text(self, hundreds: int) -> bytes:
+        parts = ("".join(self.part.replace("#", f"{i:05}{j:02}") for j in range(100)) for i in range(hundreds))
+        return f"{self.head}{''.join(parts)}{self.tail}".encode()
+
+    def heaviest(self) -> bytes:
+        one, two = self.text(1), self.text(2)
+        by_weight = (WEIGHT_MAX - self.weigh(one)) // (self.weigh(two) - self.weigh(one))
+        return self.text(min(by_weight, ANSWER_BYTES_MAX // (len(two) - len(one))))
+
+
+def check_master(fact: str, text: str) -> object:
+    """Read and check a real master, but for one fact."""
+    facts, distro = parse_facts(facts_text(recorded("master") | {fact: text})), DISTROS["kublr"]
+    views = builders.masters() | {"master-1": distro.read_volume(distro.read_host(host(), facts, 0.0), facts)}
+    return check_all(builders.inventory(), builders.snapshot_facts(), views, frozenset(), Method("manual"))
+
+
+PAGE = 'HTTP/1.1 200 OK\r\n\r\n{"header":{"revision":1},"kvs":['
+UNIT = "a 1 etcd 1 "
+BOMBS = {
+    "lines": Bomb(parse_acts, "a b\n"),
+    "objects": Bomb(partial(read_answer, 200), '{"#":[]},', "[", "1]"),
+    "keys": Bomb(lambda text: read_page(text.encode()), '{"key":""},', PAGE, '{"key":""}]}'),
+    "members": Bomb(parse_members, "{},", "[", "{}]"),
+    "plan": Bomb(lambda text: Plan.model_validate(json.loads(text)), "{},", '{"facts":[', "{}]}", model_weight),
+    "fields": Bomb(lambda text: Plan.model_validate(json.loads(text)), '"#":1,', "{", '"a":1}', model_weight),
+    "emoji": Bomb(partial(check_master, "hosts"), "a" * 99, "\U0001f4a3"),
+    "names": Bomb(partial(check_master, "names"), "# #\n"),
+    "certificates": Bomb(partial(check_master, "needed_certificates"), "#\texpired\ta\tb\n"),
+    "findings": Bomb(partial(check_master, "missing_needs"), "file /#\n"),
+    "yaml": Bomb(partial(check_master, "kublr_validate"), "a,", "[", "]"),
+    "value": Bomb(parse_environment_file, "a" * 99, "A="),
+    "variables": Bomb(lambda text: parse_service(text, [f"A={'a' * 10_000}"]), "${A}", UNIT),
+}
+
+
+def main(name: str) -> None:
+    importlib.import_module("orchestrator.app.running")  # what a command has loaded by then
+    answer = BOMBS[name].heaviest()
+    with contextlib.suppress(ValueError):
+        BOMBS[name].parse(answer.decode())
+    kib = dict(re.findall(r"(\w+):\s+(\d+) kB", Path("/proc/self/status").read_text()))
+    print((int(kib["VmHWM"]) - int(kib["RssFile"])) * 1024)
+
+
+if __name__ == "__main__":
+    main(sys.argv[1])

@@ -1,0 +1,10 @@
+"""The command line of a fleet."""
+
+from __future__ import annotations
+
+import sys
+from pathlib import Path
+
+
+def argv(action: str, file: Path, *words: str | Path) -> list[str]:
+    return [sys.executable, "-m", "orchestrator", "fleet", action, str(file), *map(str, words)]

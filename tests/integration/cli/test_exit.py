@@ -1,0 +1,156 @@
+"""What becomes of a command that cannot write its answer: two lines and an exit code, never a traceback."""
+
+from __future__ import annotations
+
+import errno
+import io
+import json
+import os
+import subprocess
+import sys
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from orchestrator.app.running import CompletedRun
+from orchestrator.cli.exit import print_ended
+from orchestrator.core.runs.result import Result
+from orchestrator.errors import HaltedError
+from tests.support import builders
+from tests.support.ports import free_ports
+
+PROGRAM = (sys.executable, "-m", "orchestrator")
+
+
+class Full(io.StringIO):
+    """A file on a full disk."""
+
+    def write(self, _: str) -> int:
+        raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
+
+
+@pytest.mark.parametrize("arguments", [("--help",), ("schema", "plan"), ("check", "--help")], ids=" ".join)
+def test_a_full_disk_is_told(arguments: tuple[str, ...]) -> None:
+    with Path("/dev/full").open("w") as full:
+        ended = subprocess.run([*PROGRAM, *arguments], stdout=full, stderr=subprocess.PIPE, text=True, check=False)
+    assert ended.returncode == 1
+    assert ended.stderr.splitlines() == [
+        "error: cannot write to standard output: No space left on device",
+        f"next: orchestrator {' '.join(arguments)}",
+    ]
+
+
+@pytest.mark.parametrize("arguments", [("schema", "plan"), ("--help",), ("--version",)], ids=" ".join)
+def test_a_reader_that_leaves_changes_nothing(arguments: tuple[str, ...]) -> None:
+    """`orchestrator ... | head -1` ends as without `head`: a run that was restored must not look failed."""
+    reading, writing = os.pipe()
+    os.close(reading)
+    ended = subprocess.run([*PROGRAM, *arguments], stdout=writing, stderr=subprocess.PIPE, text=True, check=False)
+    os.close(writing)
+    assert (ended.returncode, ended.stderr) == (0, "")
+
+
+def test_a_result_is_not_lost_with_its_reader() -> None:
+    """Tables are printed by another library, which ends the program when its reader has left."""
+    text = (
+        "import sys; from orchestrator.adapters.screen.console import make_console\n"
+        "from orchestrator.cli.streams import secure_streams; secure_streams()\n"
+        "console = make_console(sys.stdout); console.print('one'); sys.stdout.flush(); console.print('two')\n"
+        "sys.stdout.flush(); sys.exit(10)"
+    )
+    reading, writing = os.pipe()
+    os.close(reading)
+    ended = subprocess.run([sys.executable, "-c", text], stdout=writing, stderr=subprocess.PIPE, check=False)
+    os.close(writing)
+    assert (ended.returncode, ended.stderr) == (10, b"")
+
+
+@pytest.mark.parametrize("closed", ["<&-", ">&-", "2>&-", "<&- >&- 2>&-"])
+def test_closed_streams(closed: str, tmp_path: Path) -> None:
+    """As cron and some services start programs. No file that is opened later may get a standard stream's number."""
+    text = (
+        "import os, sys; from orchestrator.cli.streams import secure_streams; secure_streams()\n"
+        f"file = open({str(tmp_path / 'journal')!r}, 'w'); print('result'); print('error', file=sys.stderr)\n"
+        "sys.exit(0 if file.fileno() > 2 else 1)"
+    )
+    assert subprocess.run(["sh", "-c", f'"$0" -c "$1" {closed}', sys.executable, text], check=False).returncode == 0
+    assert (tmp_path / "journal").read_text() == ""
+
+
+def test_a_file_that_cannot_be_written_is_told(tmp_path: Path) -> None:
+    variables = {
+        **os.environ,
+        "HOME": "/proc",
+        "SHELL": "/bin/bash",
+        "_TYPER_COMPLETE_TEST_DISABLE_SHELL_DETECTION": "1",
+    }
+    argv = [*PROGRAM, "--install-completion", "bash"]
+    ended = subprocess.run(argv, capture_output=True, text=True, check=False, env=variables)
+    assert (ended.returncode, ended.stderr.splitlines()[0]) == (
+        1,
+        "error: cannot use /proc/.bashrc: No such file or directory",
+    )
+
+
+@pytest.mark.parametrize("arguments", [(), ("snapshot",), ("-h",), ("plan", "-h")], ids=" ".join)
+def test_help_is_an_answer(arguments: tuple[str, ...]) -> None:
+    ended = subprocess.run([*PROGRAM, *arguments], capture_output=True, text=True, check=False)
+    assert (ended.returncode, ended.stderr) == (0, "")
+    assert ended.stdout.startswith("Usage: orchestrator")
+
+
+@pytest.mark.parametrize(
+    ("typed", "said"),
+    [
+        ("finsh", "No such command 'finsh'."),  # and no guess at `finish`, which deletes data
+        ("check -i x.yml --override nonsense", "no check 'nonsense' can be overridden; known: api-server, "),
+        ("restore -i {inventory} --snapshot x.db --confirm Prod", "not confirmed: the cluster is prod-1, not 'Prod'"),
+        ("check -i {inventory} --without master-9", "master-9 is not a host of prod-1; known: m1"),
+        ("check", "no inventory orchestrator.yml: name one with -i, or write one: orchestrator init"),
+    ],
+)
+def test_a_wrong_name_is_refused_before_any_login(typed: str, said: str, tmp_path: Path) -> None:
+    inventory = tmp_path / "cluster.yml"
+    inventory.write_text(
+        "format: 1\ncluster: prod-1\ndistribution: systemd\ndefaults: {config: none}\n"
+        "masters: {hosts: {m1: {address: 192.0.2.1}}}\n"
+    )
+    (tmp_path / "x.db").touch()
+    argv = [*PROGRAM, *typed.format(inventory=inventory).split()]
+    ended = subprocess.run(argv, capture_output=True, text=True, check=False, cwd=tmp_path)
+    assert said in ended.stderr
+    assert "Did you mean" not in ended.stderr
+    assert "connecting" not in ended.stderr
+    assert ended.returncode in (5, 64)
+
+
+def test_a_run_ends_as_it_has_where_its_report_cannot_be_written(
+    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    monkeypatch.setattr(sys, "stdout", Full())
+    print_ended(CompletedRun(builders.plan(), Result(), 1.0), Path("prod.yml"), as_json=True)
+    failed = CompletedRun(builders.plan(), Result(), 1.0, error=HaltedError("workers failed"))
+    with pytest.raises(HaltedError):
+        print_ended(failed, Path("prod.yml"), as_json=False)
+    assert capsys.readouterr().err.count("cannot write the report: No space left on device\n") == 2
+
+
+def test_the_report_of_a_run_as_json(capsys: pytest.CaptureFixture[str]) -> None:
+    print_ended(CompletedRun(builders.plan(), Result(), 1.0), Path("prod.yml"), as_json=True)
+    document: dict[str, Any] = json.loads(capsys.readouterr().out)
+    assert document["kind"] == "result"
+
+
+def test_warnings_of_libraries_do_not_reach_the_operator(tmp_path: Path) -> None:
+    """asyncssh, for one, makes cryptography warn about DSA whenever it is imported."""
+    inventory = tmp_path / "cluster.yml"
+    inventory.write_text(
+        "format: 1\ncluster: prod-1\ndistribution: systemd\ndefaults: {config: none}\n"
+        f"masters: {{hosts: {{m1: {{address: 127.0.0.1, port: {free_ports(1)[0]}}}}}}}\n"
+    )
+    variables = {name: value for name, value in os.environ.items() if name != "PYTHONWARNINGS"}
+    argv = [*PROGRAM, "check", "-i", str(inventory)]
+    ended = subprocess.run(argv, capture_output=True, text=True, check=False, env=variables)
+    assert "m1" in ended.stderr + ended.stdout
+    assert "Warning" not in ended.stderr

@@ -1,0 +1,74 @@
+"""Commands start fast: each loads only the modules that it needs. This counts modules, because time depends on the
+machine."""
+
+from __future__ import annotations
+
+import os
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from tests.support.ports import free_ports
+
+HEAVY = {"asyncio", "asyncssh", "jinja2", "pydantic", "rich", "tenacity", "yaml"}
+_RUN = """
+import sys
+sys.argv = ["orchestrator", *{arguments}]
+from orchestrator.cli.main import main
+try:
+    main()
+finally:
+    print("\\nmodules", *sorted(sys.modules))
+"""
+_INVENTORY = """
+format: 1
+cluster: prod-1
+distribution: kubeadm
+defaults: {{config: none}}
+masters: {{hosts: {{m1: {{address: 127.0.0.1, port: {port}}}}}}}
+"""
+
+
+def modules_of(*arguments: str, **environment: str) -> set[str]:
+    """The modules that a command has loaded when it ends."""
+    argv = [sys.executable, "-c", _RUN.format(arguments=arguments)]
+    ended = subprocess.run(argv, capture_output=True, text=True, env=os.environ | environment)
+    modules = ended.stdout.rpartition("\nmodules ")[2].split()
+    assert "orchestrator.cli.main" in modules, ended.stderr
+    return set(modules)
+
+
+@pytest.mark.parametrize("arguments", [("--help",), ("--version",), ("restore", "--help")])
+def test_help_and_version_load_nothing_heavy(arguments: tuple[str, ...]) -> None:
+    assert modules_of(*arguments).isdisjoint(HEAVY)
+
+
+@pytest.mark.parametrize(
+    ("line", "needed"), [("orchestrator ", set()), ("orchestrator sta", set()), ("orchestrator check --", {"pydantic"})]
+)
+def test_completion_loads_nothing_heavy(line: str, needed: set[str]) -> None:
+    completing = {"_ORCHESTRATOR_COMPLETE": "complete_bash", "COMP_WORDS": line, "COMP_CWORD": str(line.count(" "))}
+    assert modules_of(**completing) & HEAVY == needed
+
+
+def test_check_loads_neither_plans_nor_templates(tmp_path: Path) -> None:
+    """A third of the modules of a restore. Most of the rest is the SSH library."""
+    inventory = tmp_path / "cluster.yml"
+    inventory.write_text(_INVENTORY.format(port=free_ports(1)[0]))
+    modules = modules_of("check", "-i", str(inventory))
+    assert {"asyncssh", "orchestrator.app.checking", "orchestrator.core.checks"} <= modules
+    assert "jinja2" not in modules
+    unneeded = ("orchestrator.core.plans", "orchestrator.core.cost", "orchestrator.core.proof", "orchestrator.app.cost")
+    assert not [name for name in modules if name.startswith((*unneeded, "orchestrator.core.model.plan"))]
+    assert sum(name.startswith("orchestrator.") for name in modules) <= 170
+
+
+def test_fleet_verifies_backups_in_a_folder_without_ssh(tmp_path: Path) -> None:
+    """60 small backups take little longer than the start of a program that loads everything."""
+    (tmp_path / "cluster.yml").write_text(_INVENTORY.format(port=1))
+    (tmp_path / "fleet.yml").write_text("{format: 1, clusters: [{inventories: [cluster.yml], backups: backups}]}")
+    modules = modules_of("fleet", "verify", str(tmp_path / "fleet.yml"))
+    assert "orchestrator.app.rehearsal" in modules  # the processes are copies: everything is loaded before
+    assert not modules & {"asyncssh", "distributed", "jinja2", "orchestrator.core.model.plan"}

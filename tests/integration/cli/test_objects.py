@@ -1,0 +1,148 @@
+"""`snapshot get`, `ls`, `diff` and `recover` as a user types them: nothing is lost without a word."""
+
+from __future__ import annotations
+
+import json
+import signal
+import subprocess
+import sys
+from collections.abc import Sequence
+from functools import partial
+from pathlib import Path
+
+import pytest
+import yaml
+
+from orchestrator.adapters.stores.packed import pack, packing_of
+from orchestrator.core.hosts.api_calls import Answer, Request
+from tests.integration.cli.command import Ended, document, orchestrator
+from tests.support import snapshots
+from tests.support.age_keys import make_age_key
+from tests.support.kubernetes_objects import newer_bytes, object_bytes
+from tests.support.laptop_home import environment, left
+from tests.support.watching import started, wait_until
+
+_WITH_EMPTY_CLUSTER = f"""
+from orchestrator.adapters import kubectl
+from orchestrator.cli.main import main
+from {__name__} import EmptyCluster
+kubectl.Kubectl = EmptyCluster
+main()
+"""
+
+
+class EmptyCluster:
+    """Stands for ``Kubectl``: has no object, and takes each."""
+
+    cluster = "empty"
+
+    def __init__(self, _: Path) -> None:
+        pass
+
+    def __enter__(self) -> EmptyCluster:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        pass
+
+    async def ask(self, requests: Sequence[Request]) -> tuple[Answer, ...]:
+        return tuple(Answer(404 if it.method == "GET" else 201) for it in requests)
+
+
+def recover(path: Path, *words: str) -> Ended:
+    argv = [
+        sys.executable,
+        "-c",
+        _WITH_EMPTY_CLUSTER,
+        "recover",
+        "--kubeconfig=x",
+        f"--snapshot={path}",
+        "-nshop",
+        "-q",
+    ]
+    done = subprocess.run([*argv, *words], capture_output=True, text=True, check=False, timeout=60)
+    return Ended(done.returncode, done.stdout, done.stderr)
+
+
+@pytest.fixture(scope="module")
+def path(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """A namespace with fields of a newer Kubernetes. `later.db` beside it has other values."""
+    folder = tmp_path_factory.mktemp("shop")
+    (member,) = snapshots.members("etcd0")
+    with snapshots.running(member, folder / "data"):
+        snapshots.put(member, "/registry/namespaces/shop", object_bytes("v1", "Namespace", "", "shop", ""))
+        snapshots.put(member, "/registry/secrets/shop/hidden", b"k8s:enc:aescbc:v1:key1:x")
+        for name, text in (("backup.db", "old"), ("later.db", "new")):
+            snapshots.put(member, "/registry/configmaps/shop/flags", newer_bytes("ConfigMap", "shop", "flags", text))
+            snapshots.put(member, "/registry/secrets/shop/login", newer_bytes("Secret", "shop", "login", text))
+            snapshots.put(member, "/calico/x", json.dumps({"a": text}).encode())
+            snapshots.save(member, folder / name)
+    return folder / "backup.db"
+
+
+def test_namespace_comes_before_its_objects(path: Path) -> None:
+    ended = orchestrator("get", path, "-n", "shop", "--for-apply", "--quiet")
+    assert [it["kind"] for it in yaml.safe_load_all(ended.out)] == ["Namespace", "ConfigMap"]
+    assert "warning: 2 Secrets left out" in ended.err
+
+
+def test_unknown_fields_are_kept_as_comments(path: Path) -> None:
+    ended = orchestrator("get", path, "cm/flags", "--quiet")
+    assert ended.out.startswith('# unknown field 77: ["b2xk"]\napiVersion: v1\n')
+    assert ended.err.startswith("warning: configmaps shop/flags: unknown fields")
+    assert "b2xk" not in orchestrator("get", path, "secret/login").out
+
+
+def test_encrypted_objects_are_listed_as_such(path: Path) -> None:
+    assert [it["is_encrypted"] for it in document("ls", path, "secrets")["objects"]] == [True, False]
+    assert orchestrator("ls", path, "secrets").out.splitlines()[1].endswith("aescbc key1")
+
+
+def test_difference_has_unknown_fields_and_keys_of_other_programs(path: Path) -> None:
+    ended = orchestrator("diff", path, path.with_name("later.db"), "--values", "-i", "not-needed.yml")
+    assert '~ other keys /calico/x\n    a: "old" -> "new"\n' in ended.out, ended
+    assert '~ configmaps shop/flags\n    (unknown).77[0]: "b2xk" -> "bmV3"\n' in ended.out
+    assert ended.out.count("b2xk") == 1, "a Secret's value is shown"
+
+
+def test_recovery_tells_the_fields_that_it_leaves_out(path: Path) -> None:
+    ended = recover(path, "cm/flags", "--confirm=empty")
+    for told in (ended.err, ended.out):  # the plan, and the result
+        assert "configmaps shop/flags: 77\n" in told, ended
+    found = json.loads(recover(path, "cm/flags", "--dry-run", "--json").out)["objects"]
+    assert [it["unknown_fields"] for it in found] == [[], ["77"]]
+
+
+def test_manifests_without_an_unreadable_object_are_an_error(path: Path) -> None:
+    ended = recover(path, "secret/hidden", "-o", "yaml", "--show-secrets")
+    assert (ended.code, "error: 1 object not recovered: secrets shop/hidden" in ended.err) == (3, True), ended
+
+
+def test_nothing_is_recovered_from_a_file_that_is_not_proven_intact(path: Path, tmp_path: Path) -> None:
+    altered, unhashed = tmp_path / "altered.db", tmp_path / "unhashed.db"
+    altered.write_bytes(path.read_bytes().replace(b"\x03old", b"\x03odd"))
+    unhashed.write_bytes(path.read_bytes()[:-32])
+    ended = recover(altered, "cm/flags", "--confirm=empty", "--override=unhashed")
+    assert (ended.code, "was altered" in ended.err, "`snapshot get`" in ended.err) == (3, True, True), ended
+    assert orchestrator("get", altered, "cm/flags").code == 0
+    assert recover(unhashed, "cm/flags", "--dry-run").code == 3
+    assert recover(unhashed, "cm/flags", "--dry-run", "--override=unhashed").code == 0
+
+
+@pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGHUP, signal.SIGKILL])
+def test_no_signal_leaves_a_decrypted_snapshot(path: Path, tmp_path: Path, number: int) -> None:
+    key, recipient = make_age_key(tmp_path / "key.txt")
+    file, home, etcd = tmp_path / "backup.db.age", tmp_path / "home", tmp_path / "etcd"
+    file.write_bytes(path.read_bytes())
+    pack(file, packing_of("", [recipient]))
+    etcd.symlink_to(snapshots.ETCD)
+    (tmp_path / "etcdutl").write_text("#!/bin/sh\n: >begun\nexec sleep 60\n")
+    (tmp_path / "etcdutl").chmod(0o755)
+    argv = [sys.executable, "-m", "orchestrator", "rehearse", str(file), f"--identity={key}", f"--etcd={tmp_path}"]
+    without_nohup = partial(signal.signal, signal.SIGHUP, signal.SIG_DFL)
+    with started(argv, env=environment(home), preexec_fn=without_nohup) as process:
+        wait_until(lambda: any(home.glob("*/begun")))
+        process.send_signal(number)
+        assert process.wait() == (-number if number == signal.SIGKILL else 128 + number)
+    wait_until(lambda: not any(home.glob("orchestrator-*")) and not any(home.glob("orchestrator/spool-*")))
+    assert left(home) == []

@@ -1,0 +1,19 @@
+"""A real shell reads back what the product has quoted."""
+
+from __future__ import annotations
+
+import subprocess
+
+import pytest
+
+from orchestrator.core.text import quoted
+
+
+@pytest.mark.parametrize(
+    "word",
+    ["plain", "two words", "it's", "a\nb\tc", "o'clock\n", "back\\slash\n", "é\n", "\x7f\u202e", "", "$HOME `x`"],
+)
+def test_quoted_is_what_a_shell_reads_back(word: str) -> None:
+    line = f"printf %s {quoted((word,))}"
+    assert subprocess.run(["bash", "-c", line], capture_output=True, check=True).stdout.decode() == word
+    assert quoted((word,)).isprintable()

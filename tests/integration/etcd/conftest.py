@@ -1,0 +1,31 @@
+"""One snapshot with a history, for tests that need any snapshot; etcd's programs, for tests that need every version."""
+
+from pathlib import Path
+
+import pytest
+
+from tests.support import snapshots
+
+KEYS, VALUE_BYTES = 600, 2500
+
+
+@pytest.fixture(scope="package")
+def snapshot_path(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """KEYS keys, with branch pages, overflow pages, superseded entries, tombstones and a compaction."""
+    folder = tmp_path_factory.mktemp("snapshot")
+    return snapshots.make_snapshot(folder, keys=KEYS, value_bytes=VALUE_BYTES)
+
+
+OTHERS = [pytest.param(version, marks=pytest.mark.slow) for version in snapshots.VERSIONS]
+
+
+@pytest.fixture(scope="package", params=[snapshots.OWN_VERSION, *OTHERS])
+def version(request: pytest.FixtureRequest) -> str:
+    """Each version of etcd in turn."""
+    return str(request.param)
+
+
+@pytest.fixture(scope="package")
+def tools(version: str) -> snapshots.Tools:
+    """The programs of that version."""
+    return snapshots.tools_of(version)

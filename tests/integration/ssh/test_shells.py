@@ -1,0 +1,44 @@
+"""Logins whose shell is not a plain one: it greets on both streams, or is no POSIX shell. Needs root."""
+
+from __future__ import annotations
+
+import os
+import shutil
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from orchestrator.adapters.ssh.fleet import Fleet
+from tests.integration.ssh.conftest import HASTE, TEXTS, host, inventory, use_every_verb
+from tests.integration.ssh.sshd import Sshd, add_user, remove_user
+
+SHELLS = {"bash": ".bashrc", "tcsh": ".tcshrc", "fish": ".config/fish/config.fish"}
+"""Login shells, and what each reads even for a command."""
+GREETING = "echo 'Welcome to production!'\necho 'act x 1 ended 0' \nsh -c 'echo 42 keys >&2'\n"
+
+
+def login_of(shell: str) -> str:
+    return f"orch-{shell}-{os.getpid()}"
+
+
+@pytest.fixture(scope="module")
+def server(public_folder: Path) -> Iterator[Sshd]:
+    """A server whose users share a home folder with a greeting for each shell."""
+    made = Sshd.make(public_folder / "shells")
+    for shell, file in SHELLS.items():
+        add_user(login_of(shell), "throw-away", "{name} ALL=(ALL) NOPASSWD: ALL\n", shutil.which(shell) or shell)
+        path = made.folder / file
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_text(GREETING)
+    yield made
+    made.stop()
+    for shell in SHELLS:
+        remove_user(login_of(shell))
+
+
+@pytest.mark.parametrize("shell", SHELLS)
+async def test_every_verb_works_through_any_login_shell(server: Sshd, shell: str, tmp_path: Path) -> None:
+    declared = host(server, user=login_of(shell), state=tmp_path / "state")
+    async with Fleet(inventory(declared), TEXTS, None, patience=HASTE) as fleet:
+        await use_every_verb((await fleet.open(["master-1"]))["master-1"], tmp_path)

@@ -1,0 +1,80 @@
+"""The identity of the cluster: the volume's look asks a real etcd for the namespace kube-system."""
+
+from __future__ import annotations
+
+import shutil
+from pathlib import Path
+
+from orchestrator.core.plans.master import masters_of
+from orchestrator.core.plans.safeguard import safeguard_phase
+from orchestrator.distros import KUBLR
+from orchestrator.distros.member_answers import parse_live
+from tests.integration.templates.host import FakeHost, volume_values
+from tests.support import builders, snapshots
+from tests.support.kubernetes_objects import object_bytes
+
+UID = "6c1e7a52-0000-4f6b-9d0e-1b2c3d4e5f60"
+
+
+def test_a_live_member_tells_the_uid_of_kube_system(host: FakeHost, tmp_path: Path) -> None:
+    (member,) = snapshots.members("etcd0")
+    with snapshots.running(member, tmp_path / "data"):
+        snapshots.call(member, "maintenance/status", {})  # waits for a leader
+        where = volume_values(tmp_path / "data", tmp_path, member.peer_url, member.client_url)
+        before = parse_live(host.facts("observe/volume.sh", **where))
+        namespace = object_bytes("v1", "Namespace", "", "kube-system", UID)
+        snapshots.put(member, "/registry/namespaces/kube-system", namespace)
+        after = parse_live(host.facts("observe/volume.sh", **where))
+        elsewhere = parse_live(host.facts("observe/volume.sh", **where | {"prefix": "/kubernetes.io"}))
+    assert before and after and elsewhere
+    assert (before.kube_system_uid, after.kube_system_uid, elsewhere.kube_system_uid) == (None, UID, None)
+
+
+def test_the_look_costs_a_member_no_hash_and_sees_which_data_it_runs_on(host: FakeHost, tmp_path: Path) -> None:
+    (member,) = snapshots.members("etcd0")
+    with snapshots.running(member, tmp_path / "data"):
+        snapshots.put(member, "/registry/pods/a", b"x")
+        shutil.copytree(tmp_path / "data/member/snap", tmp_path / "stale/member/snap")
+        used, stale = (
+            host.facts("observe/volume.sh", **volume_values(it, it / "member", member.peer_url, member.client_url))
+            for it in (tmp_path / "data", tmp_path / "stale")
+        )
+    live = parse_live(used)
+    assert live and (live.revision, "peer_hashkv" in used) == (2, False)
+    assert ("database_unused" in used, "database_unused" in stale) == (False, True)
+
+
+def test_a_member_that_dies_during_the_look_does_not_run_on_other_data(host: FakeHost, tmp_path: Path) -> None:
+    (member,), data = snapshots.members("etcd0"), tmp_path / "data"
+    with snapshots.start(member, data) as etcd:
+        try:
+            snapshots.put(member, "/registry/pods/a", b"x")
+            kills_etcd_first = f'[ "$1" = -n ] && shift && kill -9 {etcd.pid} && exec {shutil.which("flock")} "$@"'
+            host.program("flock", kills_etcd_first)
+            values = volume_values(data, data / "member", member.peer_url, member.client_url)
+            facts = host.facts("observe/volume.sh", **values)
+            assert etcd.wait(10) == -9
+        finally:
+            etcd.kill()
+    assert "database_unused" not in facts
+
+
+def test_a_member_that_wants_a_user_is_told(host: FakeHost, tmp_path: Path) -> None:
+    """Its snapshot is for etcd's own users alone: the run must not wait for one."""
+    (member,) = snapshots.members("etcd0")
+    with snapshots.running(member, tmp_path / "data"):
+        snapshots.call(member, "maintenance/status", {})
+        for method in ("user/add", "role/add"):
+            snapshots.call(member, f"auth/{method}", {"name": "root", "password": "throw-away"})
+        snapshots.call(member, "auth/user/grant", {"user": "root", "role": "root"})
+        snapshots.call(member, "auth/enable", {})
+        live = parse_live(
+            host.facts(
+                "observe/volume.sh", **volume_values(tmp_path / "data", tmp_path, member.peer_url, member.client_url)
+            )
+        )
+    assert live and live.wants_user and live.has_quorum and live.revision
+    views = {name: builders.altered(view, live=live) for name, view in builders.masters().items()}
+    masters = masters_of(builders.inventory(), views, builders.RUN)
+    phase = safeguard_phase(masters, KUBLR)
+    assert (phase.steps, phase.note) == ((), "no safety snapshot: etcd gives one to its own users alone")

@@ -1,0 +1,55 @@
+"""What a host reports about its kubelet and its logins to the API server, read by a real shell and openssl."""
+
+import base64
+
+from orchestrator.core.hosts.kubelet import parse_kubelet
+from orchestrator.core.hosts.needs import read_needs
+from tools.demo.certificates import Authority
+
+
+def kubelet_of(host, arguments, environment_file=""):
+    unit = f"ExecStart={{ path=/usr/bin/kubelet ; argv[]=/usr/bin/kubelet {arguments} ; pid=0 }}"
+    unit += f"\nEnvironmentFiles={environment_file} (ignore_errors=yes)" if environment_file else ""
+    (host.root / "unit").write_text(unit)
+    host.program("systemctl", f'case "$*" in *ExecStart,*) cat "{host.root}/unit" ;; esac')
+    values = {"state": host.state, "hosts": host.root / "hosts", "kubelet": "kubelet.service", "units": ()}
+    return parse_kubelet(host.facts("observe/host.sh", **values))
+
+
+def test_stopped_kubelet_is_read_from_its_unit_and_files(host):
+    (host.root / "config").write_text("containerRuntimeEndpoint: unix:///run/containerd/containerd.sock\n")
+    (host.root / "flags").write_text('# --hostname-override=comment\nARGS="--hostname-override=ip-7 --v=2"\n')
+    kubelet = kubelet_of(host, f"--config {host.root}/config $ARGS", host.root / "flags")
+    assert (kubelet.configured_for, kubelet.configured_name) == ("containerd", "ip-7")
+
+
+def test_flag_overrides_the_configuration_and_a_variable_is_unknown(host):
+    (host.root / "config").write_text("containerRuntimeEndpoint: unix:///run/containerd/containerd.sock\n")
+    flags = f"--config={host.root}/config --container-runtime-endpoint=unix:///run/cri-dockerd.sock"
+    kubelet = kubelet_of(host, f"{flags} --hostname-override=${{NODE}}")
+    assert (kubelet.configured_for, kubelet.configured_name) == ("docker", "")
+
+
+def test_certificate_is_found_relative_to_the_kubeconfig(host):
+    Authority.new("ca").issue(host.root / "client", ["worker"])
+    (host.root / "kubeconfig").write_text("users:\n- user:\n    client-certificate: client.crt\n")
+    certificate = kubelet_of(host, f"--kubeconfig={host.root}/kubeconfig").certificate
+    assert certificate.path == f"{host.root}/kubeconfig"
+    assert certificate.ends.endswith("GMT")
+
+
+def test_first_kubeconfig_with_credentials_is_the_login(host):
+    data = base64.b64encode(b"secret").decode()
+    (host.root / "no-key").write_text(f"client-certificate-data: {data}\nclient-key: /absent\n")
+    (host.root / "good").write_text(f"client-certificate-data: {data}\nclient-key-data: {data}\n")
+    paths = [str(host.root / name) for name in ("absent", "no-key", "good", "unasked")]
+    ended = host.look("observe/needs.sh", needs="\n".join(f"login {path}" for path in paths))
+    logins = read_needs(host.facts("observe/needs.sh", needs="\n".join(f"login {path}" for path in paths))).logins
+    assert [(path, bool(fault)) for path, fault in logins] == [(paths[0], True), (paths[1], True), (paths[2], False)]
+    assert "secret" not in ended.stdout + ended.stderr
+
+
+def test_controllers_start_even_if_the_api_server_never_gets_ready(host):
+    host.program("curl", "exit 7")
+    ended = host.act("api/wait.sh", port=6443, seconds=0, addresses=("127.0.0.1",))
+    assert (ended.returncode, "start anyway" in ended.stdout) == (0, True)

@@ -1,0 +1,104 @@
+"""Requests that a host passes to its own API server: a real shell, real curl, real TLS with a client certificate."""
+
+from __future__ import annotations
+
+import json
+import ssl
+from collections.abc import Iterator
+from http.server import BaseHTTPRequestHandler
+from typing import Any, ClassVar
+
+import pytest
+
+from orchestrator.core.hosts.api_calls import MERGE_PATCH, Answer, Answers, Door, Request, ask_script, read_answers
+from tests.integration.templates.host import FakeHost
+from tests.integration.templates.https import https_server
+from tools.demo.certificates import Authority
+
+SECRET = "c2VjcmV0 ' \" \\n \\\\ $HOME `id` %s ü"
+REQUESTS = (
+    Request("GET", "/api/v1/namespaces/shop/secrets/a"),
+    Request("POST", "/api/v1/namespaces/shop/secrets?dryRun=All&fieldManager=x", {"data": {"password": SECRET}}),
+    Request("PATCH", "/api/v1/persistentvolumes/system%3Aa", {"spec": None}, MERGE_PATCH),
+    Request("PUT", "/refused", {}),
+)
+
+
+class Echo(BaseHTTPRequestHandler):
+    """Answers with the request that it got. Only a client with a certificate gets more than /readyz."""
+
+    ready: ClassVar[str] = "ok"
+
+    def _answer(self) -> None:
+        assert isinstance(self.connection, ssl.SSLSocket)
+        body = self.rfile.read(int(self.headers["Content-Length"] or 0)).decode()
+        if self.path == "/readyz":
+            self._send(200, self.ready)
+        elif not self.connection.getpeercert():
+            self._send(401, "Unauthorized")
+        elif self.path == "/refused":
+            self._send(404, "404 page not found\n")
+        else:
+            told = [self.command, self.path, self.headers["Content-Type"], body and json.loads(body)]
+            self._send(201, json.dumps({"told": told}, ensure_ascii=False) + "\n")
+
+    do_GET = do_POST = do_PUT = do_PATCH = _answer  # noqa: N815 - the base class calls these names
+
+    def _send(self, status: int, text: str) -> None:
+        data = text.encode()
+        self.send_response(status)
+        self.send_header("Content-Length", str(len(data)))
+        self.end_headers()
+        self.wfile.write(data)
+
+    def log_message(self, *_: object) -> None:
+        """Print nothing."""
+
+
+@pytest.fixture(scope="module")
+def door(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Door]:
+    pki = tmp_path_factory.mktemp("pki")
+    authority = Authority.new("ca")
+    (pki / "ca.crt").write_bytes(authority.pem)
+    authority.issue(pki / "admin", ["admin"])
+    authority.issue(pki / "server", ["cp.lab"])
+    config = pki / "admin.conf"
+    config.write_text(
+        "clusters:\n- cluster:\n    certificate-authority: ca.crt\n    server: https://cp.lab:6443\n"
+        "users:\n- name: admin\n  user:\n    client-certificate: admin.crt\n    client-key: admin.key\n"
+    )
+    with https_server(Echo, pki / "server.crt", pki / "ca.crt") as port:
+        yield Door(port, ("127.0.0.1",), str(config))
+
+
+def ask(host: FakeHost, door: Door, requests: tuple[Request, ...] = REQUESTS) -> Answers:
+    script = ask_script(door, requests)
+    ended = host.look(script.file, **{**script.values, "memory": host.state})
+    assert ended.returncode == 0, ended.stderr
+    assert not list(host.state.glob("orchestrator.*")), "it leaves the client's key behind"
+    return read_answers(ended.stdout, len(requests))
+
+
+def told(request: Request) -> list[Any]:
+    return [request.method, request.path, request.media, request.body if request.body is not None else ""]
+
+
+def test_requests_and_answers_pass_unchanged(host: FakeHost, door: Door) -> None:
+    assert ask(host, door) == Answers((*(Answer(201, {"told": told(it)}) for it in REQUESTS[:3]), Answer(404)))
+    assert ask(host, door, ()) == Answers(())
+
+
+def test_no_argument_has_a_secret(host: FakeHost, door: Door) -> None:
+    """Everybody on a host can read the arguments of its processes."""
+    for name in ("curl", "tr"):
+        host.program(name, f'exec /usr/bin/{name} "$@"')
+    assert len(ask(host, door).answers) == len(REQUESTS)
+    assert sum("--request POST" in call for call in host.calls) == 1
+    assert "c2VjcmV0" not in "".join(host.calls)
+
+
+def test_why_it_is_not_asked(host: FakeHost, door: Door, monkeypatch: pytest.MonkeyPatch) -> None:
+    missing = Door(door.port, door.addresses, "/absent/admin.conf")
+    assert ask(host, missing) == Answers(fault="there is no /absent/admin.conf")
+    monkeypatch.setattr(Echo, "ready", "")
+    assert ask(host, door) == Answers(fault="its API server does not answer")

@@ -1,0 +1,260 @@
+"""templates/relay.sh on one host, in every shell: the data on standard input, and the line in authorized_keys."""
+
+from __future__ import annotations
+
+import gzip
+import hashlib
+import os
+import pwd
+import shlex
+import shutil
+import subprocess
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+import pytest
+
+from orchestrator.adapters.templates import read_templates
+from orchestrator.core.scripts import FUNCTIONS
+from tests.integration.templates.host import WITHOUT_APPLETS, FakeHost
+
+CONTENT = b"".join(b"line %d of a file\n" % number for number in range(50_000))
+LINE = "ssh-ed25519 AAAA"
+TEXTS = read_templates()
+LOGIN = pwd.getpwuid(os.getuid()).pw_name
+PREPARED = "pipe=$folder/pipe && let_in"
+
+
+def run(host: FakeHost, function: str, stdin: bytes = b"", **values: object) -> subprocess.CompletedProcess[bytes]:
+    return subprocess.run(argv(host, function, **values), input=stdin, capture_output=True, timeout=30, check=False)
+
+
+def argv(host: FakeHost, function: str, **values: object) -> list[str]:
+    known: dict[str, object] = {
+        "state": host.state,
+        "run": host.run,
+        "attempt": host.attempt,
+        "path": host.folder / "snapshot.db",
+        "part": host.folder / "snapshot.db.part.1",
+        "offset": 0,
+        "packing": "gzip",
+        "folder": host.folder / "relay.1-a1b2-0",
+        "size": len(CONTENT),
+        "user": LOGIN,
+        "keys": host.root / "home/.ssh/authorized_keys",
+        "line": "",
+        "address": "",
+    }
+    lines = [f"{name}={shlex.quote(str(value))}" for name, value in (known | values).items()]
+    text = "\n".join((*(TEXTS[name] for name in (*FUNCTIONS, "relay.sh")), *lines, function))
+    (host.folder / "attempt").write_text(f"{host.attempt}\n")
+    (host.folder / "snapshot.db.part.1").touch()
+    return [*host.shell, "-c", text]
+
+
+def left(host: FakeHost) -> set[str]:
+    return {path.name for path in host.folder.iterdir()}
+
+
+def test_what_comes_is_unpacked_hashed_and_told(host: FakeHost) -> None:
+    done = run(host, "take", gzip.compress(CONTENT))
+    assert done.returncode == 0, done.stderr
+    said = done.stdout.decode().split("\n")
+    assert said[0] == "ready"
+    told = said.index(f"sum {hashlib.sha256(CONTENT).hexdigest()}")  # `telling` may print its position once more
+    assert said[told - 1] == f"at {len(CONTENT)}"
+    assert (host.folder / "snapshot.db.part.1").read_bytes() == CONTENT
+    assert left(host) == {"attempt", "snapshot.db.part.1", "snapshot.db.receiver"}
+
+
+@pytest.mark.parametrize("packing", ["gzip", "none"])
+def test_a_giver_without_end_fills_no_disk(host: FakeHost, packing: str) -> None:
+    """Packed, 64 MiB of zeros are 64 KiB: what they become is bounded, too."""
+    stream = b"\0" * (64 << 20)
+    done = run(host, "take", gzip.compress(stream, 1) if packing == "gzip" else stream, packing=packing)
+    assert b"sum " + hashlib.sha256(CONTENT).hexdigest().encode() not in done.stdout
+    arrived = (host.folder / "snapshot.db.part.1").stat().st_size
+    assert arrived <= len(CONTENT) * 65 // 64 + (2 << 20)
+    assert not {name for name in left(host) if name.startswith("relay.")}
+
+
+def test_a_taker_without_end_fills_no_memory(host: FakeHost) -> None:
+    host.program("ssh", 'case $* in *-G*) exit ;; esac; head -c 5000000 /dev/zero | tr "\\0" x >&2; exit 255')
+    values = {"PATH": f"{host.programs}:{os.environ['PATH']}", "as": 'shift; exec "$@"', "port": 22, "login": "ops"}
+    done = run(host, "handed_on true", b"", **values)
+    assert done.stdout.startswith(b"gave 255 xxx") and len(done.stdout) < 5000
+
+
+@pytest.mark.parametrize(("version", "is_closed"), [("7.4p1", True), ("7.9p1", False), ("10.0p2", False)])
+def test_an_sshd_that_lets_no_key_expire_takes_nothing(host: FakeHost, version: str, is_closed: bool) -> None:
+    settings = "pubkeyauthentication yes\\nauthorizedkeysfile .ssh/authorized_keys\\nforcecommand none\\n"
+    host.program("sshd", f'if [ "$1" = -T ]; then printf "{settings}"; else echo "OpenSSH_{version}, OpenSSL" >&2; fi')
+    assert ("closed its sshd" in host.look("observe/transfer.sh", peers=()).stdout) is is_closed
+
+
+def test_it_goes_on_from_what_has_come_before(host: FakeHost) -> None:
+    (host.folder / "snapshot.db.part.1").write_bytes(CONTENT[:1000] + b"half a frame that is cut off")
+    done = run(host, "take", gzip.compress(CONTENT[1000:2000]) + gzip.compress(CONTENT[2000:]), offset=1000)
+    assert f"sum {hashlib.sha256(CONTENT).hexdigest()}" in done.stdout.decode()
+    assert (host.folder / "snapshot.db.part.1").read_bytes() == CONTENT
+
+
+@pytest.mark.parametrize("stream", [gzip.compress(CONTENT)[:-30_000], b"no such stream", gzip.compress(CONTENT)[20:]])
+def test_a_stream_that_cannot_be_unpacked_has_no_sum(host: FakeHost, stream: bytes) -> None:
+    done = run(host, "take", stream)
+    assert f"sum {hashlib.sha256(CONTENT).hexdigest()}" not in done.stdout.decode()
+    assert CONTENT.startswith((host.folder / "snapshot.db.part.1").read_bytes())
+    assert not {name for name in left(host) if name.startswith("relay.")}
+
+
+def test_the_part_becomes_the_file_unless_fenced(host: FakeHost) -> None:
+    run(host, "take", gzip.compress(CONTENT))
+    where = shlex.join(map(str, (host.state, host.run, "2-other", host.folder / "snapshot.db", "-", host.folder / "x")))
+    assert run(host, f"adopt {where}").stdout.decode() == f"fenced {host.attempt}\n"
+    part = host.folder / "snapshot.db.part.1"
+    where = shlex.join(map(str, (host.state, host.run, host.attempt, host.folder / "snapshot.db", "-", part)))
+    assert run(host, f"adopt {where}").stdout.decode() == "whole\n"
+    assert (host.folder / "snapshot.db").read_bytes() == CONTENT
+
+
+# --- authorized_keys ------------------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize("before", [None, b"", b"ssh-rsa BBBB me\n", b"# no end", b"one\ntwo", b"grep [.*] this\n\n\n"])
+def test_the_line_comes_and_goes_and_no_other_byte_changes(host: FakeHost, before: bytes | None) -> None:
+    keys = host.root / "home/.ssh/authorized_keys"
+    (host.root / "home").mkdir()
+    if before is not None:
+        keys.parent.mkdir(mode=0o700)
+        keys.write_bytes(before)
+        keys.chmod(0o640)
+    done = run(host, PREPARED, line=LINE)
+    assert done.returncode == 0, done.stderr
+    *others, added = keys.read_text().splitlines()
+    assert [line.encode() for line in others] == (before or b"").splitlines()
+    assert added.startswith('restrict,expiry-time="2') and f"{LINE} orchestrator-{host.run}" in added
+    assert (host.folder / "relay.keys").read_text() == f"{LOGIN} {keys}\n"
+    assert run(host, 'forget "$state" "$run"').returncode == 0
+    if before is None:
+        assert not keys.parent.exists()
+    else:
+        assert keys.read_bytes() == before
+        assert keys.stat().st_mode & 0o777 == 0o640
+    assert left(host) == {"attempt", "snapshot.db.part.1"}
+
+
+def test_a_copy_that_a_power_cut_has_left_is_deleted(host: FakeHost) -> None:
+    keys = host.root / "home/.ssh/authorized_keys"
+    keys.parent.mkdir(parents=True)
+    for name in ("", f".kr-{host.run}", f".kr-{host.run}.1-a1b2-0", ".kr-other"):
+        Path(f"{keys}{name}").write_text("ssh-rsa BBBB me\n")
+    (host.folder / "relay.keys").write_text(f"{LOGIN} {keys}\n")
+    assert run(host, 'forget "$state" "$run"').returncode == 0
+    assert {path.name for path in keys.parent.iterdir()} == {"authorized_keys", "authorized_keys.kr-other"}
+
+
+@WITHOUT_APPLETS
+@pytest.mark.parametrize("program", ["cp", "grep", "sync", "cat"])
+def test_a_full_disk_costs_no_key(host: FakeHost, program: str) -> None:
+    """The program writes a part of its output and says so, as on a disk without room."""
+    keys = host.root / "home/.ssh/authorized_keys"
+    keys.parent.mkdir(parents=True)
+    before = "".join(f"ssh-rsa KEY{number} ana\n" for number in range(60)) + "ssh-rsa LAST without a newline"
+    keys.write_text(before)
+    run(host, PREPARED, line=LINE)
+    with_ours = keys.read_text()
+    assert LINE in with_ours
+    real = shutil.which(program)
+    half = f'case "$*" in *authorized_keys*) {real} "$@" | head -c 700; exit 2 ;; esac; exec {real} "$@"'
+    host.program(program, half)
+    path = f"PATH={host.programs}:$PATH; "
+    run(host, path + 'forget "$state" "$run"')
+    assert keys.read_text() in (with_ours, before)
+    run(host, path + f'rm -rf "$folder"; {PREPARED}', line=LINE)
+    assert keys.read_text().startswith(before)
+    (host.programs / program).unlink()
+    assert run(host, 'forget "$state" "$run"').returncode == 0
+    assert keys.read_text() == before
+
+
+def test_a_late_end_of_an_older_try_deletes_no_newer_pipe(host: FakeHost) -> None:
+    """In one folder for both, the older try removed it between the newer one's mkdir and mkfifo."""
+    folders = [host.folder / f"relay.1-a1b2-{number}" for number in range(2)]
+    older, newer = (run(host, 'begin; echo "${pipe%/*}"', folder=folder).stdout for folder in folders)
+    assert older and newer and older != newer
+
+
+def test_root_follows_no_link_in_a_users_folder(host: FakeHost) -> None:
+    """The login user expects root to write there, and has put a link to root's file where the new one would be."""
+    user = "nobody" if os.getuid() == 0 else LOGIN
+    victim = host.root / "sudoers"
+    victim.write_text("root ALL\n")
+    victim.chmod(0o400)
+    with TemporaryDirectory(dir="/tmp") as home:
+        keys = Path(home) / "authorized_keys"
+        keys.write_text("ssh-rsa BBBB me\n")
+        for path in (home, keys):
+            shutil.chown(path, user)
+        Path(f"{keys}.kr-{host.run}").symlink_to(victim)
+        run(host, PREPARED, line=LINE, user=user, keys=keys)
+        run(host, 'forget "$state" "$run"')
+    assert victim.read_text() == "root ALL\n"
+    assert victim.owner() == LOGIN
+
+
+def test_a_link_stays_a_link(host: FakeHost) -> None:
+    keys, real = host.root / "home/.ssh/authorized_keys", host.root / "elsewhere"
+    keys.parent.mkdir(parents=True)
+    real.write_text("ssh-rsa BBBB me\n")
+    keys.symlink_to(real)
+    run(host, PREPARED, line=LINE)
+    assert keys.is_symlink() and LINE in real.read_text()
+    run(host, 'forget "$state" "$run"')
+    assert keys.is_symlink() and real.read_text() == "ssh-rsa BBBB me\n"
+
+
+def test_a_key_never_leaves_its_host(host: FakeHost) -> None:
+    done = run(host, "relay_key", pinned="taker ssh-ed25519 CCCC")
+    key = host.folder / "relay.1-a1b2-0/key"
+    assert done.stdout.decode().split()[:2] == ["key", "ssh-ed25519"]
+    assert key.stat().st_mode & 0o777 == 0o600
+    assert key.read_bytes() not in done.stdout + done.stderr
+    assert Path(f"{key}.pub").read_text().split()[1] == done.stdout.decode().split()[2]
+
+
+def test_a_second_signal_does_not_cut_its_leaving_off(host: FakeHost) -> None:
+    done = run(host, "begin; stop_receiver() { kill -TERM $$; kill -PIPE $$; sleep 0.1; }; kill -TERM $$")
+    assert done.returncode == 1
+    assert left(host) == {"attempt", "snapshot.db.part.1"}
+
+
+def test_the_key_of_a_chain_under_way_goes_with_its_shell(host: FakeHost) -> None:
+    run(host, "relay_key", pinned="taker ssh-ed25519 CCCC")
+    assert run(host, "begin; forget_key; ls $folder").stdout.decode().split() == [
+        "key",
+        "key.pub",
+        "known_hosts",
+        "packed",
+    ]
+    run(host, "relay_key", pinned="taker ssh-ed25519 CCCC")
+    run(host, "forget_key")
+    assert left(host) == {"attempt", "snapshot.db.part.1"}
+
+
+def test_one_that_nobody_listens_to_ends_with_all_that_it_has_begun(host: FakeHost) -> None:
+    words = argv(host, "take")
+    for _ in range(5):
+        (silent, held), (broken, listens_not) = os.pipe(), os.pipe()
+        os.close(broken)
+        with subprocess.Popen(words, stdin=silent, stdout=listens_not, stderr=subprocess.PIPE) as process:
+            for end in (silent, listens_not):
+                os.close(end)
+            process.communicate(timeout=30)  # waits for every process that still has the standard error
+        os.close(held)
+        assert left(host) - {"snapshot.db.receiver"} == {"attempt", "snapshot.db.part.1"}
+
+
+def test_one_that_comes_late_makes_no_part_again(host: FakeHost) -> None:
+    done = run(host, "take", gzip.compress(CONTENT), part=host.folder / "snapshot.db.part.0")
+    assert done.returncode == 1
+    assert left(host) == {"attempt", "snapshot.db.part.1"}

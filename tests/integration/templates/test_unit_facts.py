@@ -1,0 +1,35 @@
+"""etcd as a unit, as the look at a host finds it: kubespray's wrapper around `docker run`."""
+
+from __future__ import annotations
+
+import pytest
+
+from orchestrator.core.inventory.declared import Paths
+from orchestrator.core.inventory.inventory import Host, Role
+from orchestrator.distros import KUBEADM
+from tests.integration.templates.host import FakeHost
+from tests.unit.distros.kubespray_host import ENV, WRAPPER, unit
+
+
+@pytest.mark.parametrize("text", [WRAPPER, "\x7fELF\x02\x01"], ids=["script", "program"])
+def test_program_of_unit_is_script_or_not(host: FakeHost, text: str) -> None:
+    (host.root / "etcd.env").write_text(ENV)
+    (host.root / "etcd").write_text(text.replace("/etc/etcd.env", f"{host.root}/etcd.env"))
+    properties = unit(f"{host.root}/etcd").replace("/etc/etcd.env", f"{host.root}/etcd.env")
+    host.program("busctl", f"case $1 in call) echo 'o \"/unit\"' ;; *) cat <<'EOF'\n{properties}\nEOF\nesac")
+    host.program(
+        "systemctl",
+        f"""case "$*" in
+*LoadState,User*) printf "LoadState=loaded\nEnvironmentFiles={host.root}/etcd.env (ignore_errors=yes)\n" ;;
+*Id*) printf 'Id=etcd.service\\nLoadState=loaded\\nActiveState=active\\n' ;;
+esac""",
+    )
+    paths = Paths(state=f"{host.root}/state", manifests=f"{host.root}/manifests", hosts=f"{host.root}/hosts")
+    declared = Host(name="node1", role=Role.MASTER, address="10.50.0.11", node="node1", paths=paths)
+    look = KUBEADM.look_at_host(declared)
+    view = KUBEADM.read_host(declared, host.facts(look.file, **look.values), 0.0)
+    assert view.faults == ()
+    etcd = view.member.config
+    assert etcd is not None
+    data = "/srv/etcd" if text == WRAPPER else "/var/lib/etcd"
+    assert (etcd.member, etcd.data, bool(etcd.program)) == ("etcd1", data, text != WRAPPER)

@@ -1,0 +1,112 @@
+"""Small answers of a host that stand for much memory, or for work without end."""
+
+from __future__ import annotations
+
+import gzip
+import json
+import subprocess
+import sys
+import tracemalloc
+from base64 import b64encode
+from collections.abc import Callable
+
+import pytest
+
+from orchestrator.core.cost.comparison import Comparison, per_resource
+from orchestrator.core.cost.live_keys import KEYS_MAX, PAGE_KEYS, Page, read_page, refuse_endless
+from orchestrator.core.hosts.view import MasterView
+from orchestrator.core.proof.evidence import Census
+from orchestrator.core.snapshots.salvage import read_candidate
+from orchestrator.etcd.frozen import canonical_json
+from orchestrator.etcd.keyindex import KeyIndex
+from orchestrator.etcd.members import AnswerError
+from orchestrator.etcd.wal import WalError
+from orchestrator.etcd.weight import WEIGHT_MAX, model_weight, weight
+from tests.integration.bombs import BOMBS
+from tests.support import builders
+from tests.support.facts_text import facts_text
+from tests.unit.distros.recordings import recorded
+from tests.unit.etcd.wal_files import NAME
+
+KEY = (b"/registry/pods/a/b", 1)
+
+
+def read_log(content: bytes) -> object:
+    return read_candidate(MasterView("master-1"), f"{NAME}\n".encode() + content)
+
+
+@pytest.mark.parametrize("read", [read_page, read_log])
+def test_packed_answer_takes_little_memory(read: Callable[[bytes], object]) -> None:
+    bomb = gzip.compress(b"\xff" * (64 << 20), 1)
+    tracemalloc.start()
+    try:
+        with pytest.raises((AnswerError, WalError)):
+            read(bomb)
+        assert tracemalloc.get_traced_memory()[1] < 16 << 20
+    finally:
+        tracemalloc.stop()
+
+
+@pytest.mark.parametrize(
+    ("keys", "of_keys", "before"), [(1, 2, 0), (PAGE_KEYS, 10**18, 0), (PAGE_KEYS, PAGE_KEYS + 1, KEYS_MAX)]
+)
+def test_pages_without_end_are_refused(keys: int, of_keys: int, before: int) -> None:
+    with pytest.raises(AnswerError):
+        refuse_endless(Page((KEY,) * keys, 1, b"further", of_keys), before)
+
+
+def test_only_the_last_page_is_short() -> None:
+    refuse_endless(Page((KEY,) * PAGE_KEYS, 1, b"further", PAGE_KEYS + 1), 0)
+    refuse_endless(Page((KEY,), 1, None, 1), PAGE_KEYS)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", BOMBS)
+def test_heaviest_answer_keeps_the_laptop_below_150_mb(name: str) -> None:
+    peak_bytes = int(subprocess.check_output([sys.executable, "-m", "tests.integration.bombs", name]))
+    assert peak_bytes < 150_000_000
+
+
+def test_answers_of_the_largest_clusters_are_not_too_heavy() -> None:
+    """Kubernetes supports 5,000 Nodes and 10,000 Services. With IPVS, each Service is an address of every host."""
+    service = f" |-- 10.100.200.100\n /32 host LOCAL\n{'f' * 32} 04 80 00 80 kube-ipvs0\n"
+    node = "10.100.200.100 worker-1000.cluster.example.com worker-1000\n"
+    facts = facts_text(recorded("master")) + service * 10_000 + node * 5000 + "# r\u00e9seau"
+    assert weight(facts.encode()) < WEIGHT_MAX * 0.6
+    name = "ip-10-100-200-100.eu-central-1.compute.internal"
+    cells = [name, "Ready", "<none>", "400d", "v1.34.5", "10.100.200.100", "<none>"]
+    row = {"cells": [*cells, "Ubuntu 24.04.1 LTS", "6.8.0-1021-aws", "containerd://1.7.24"], "object": None}
+    assert weight(json.dumps([row] * 5000).encode()) < WEIGHT_MAX * 0.6
+    pair = {
+        "key": b64encode(b"k" * 250).decode(),
+        "create_revision": "9" * 10,
+        "mod_revision": "9" * 10,
+        "version": "1",
+    }
+    page = json.dumps({"header": {"revision": "1"}, "kvs": [pair] * PAGE_KEYS}, separators=(",", ":"))
+    assert len(read_page(f"HTTP/1.1 200 OK\r\n\r\n{page}".encode()).keys) == PAGE_KEYS
+    assert model_weight(canonical_json(builders.plan(builders.inventory(7, 92))).encode()) < WEIGHT_MAX * 0.6
+
+
+def test_comparison_refuses_made_up_names() -> None:
+    with pytest.raises(AnswerError, match="names in its keys"):
+        add_many(Comparison(KeyIndex(), "/registry/", 1).add, b"/registry/kind%d/a")
+
+
+@pytest.mark.parametrize("folder", [b"kind%d/a", b"minions/%d", b"masterleases/%d", b"leases/kube-node-lease/%d"])
+def test_census_refuses_made_up_names(folder: bytes) -> None:
+    with pytest.raises(AnswerError, match="names in its keys"):
+        add_many(Census("/registry/", 1).add, b"/registry/" + folder)
+
+
+def test_many_namespaces_are_all_counted() -> None:
+    comparison = Comparison(KeyIndex(), "/registry/", 1)
+    add_many(comparison.add, b"/registry/pods/team-%d/a")
+    _, rows = comparison.result(2)
+    assert len(rows) < 10_000
+    assert [it.created.total for it in per_resource(rows)] == [50_000]
+
+
+def add_many(add: Callable[[bytes, int], None], key: bytes) -> None:
+    for number in range(50_000):
+        add(key % number, 2)

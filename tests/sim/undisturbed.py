@@ -1,0 +1,12 @@
+"""A restore without a fault, simulated once."""
+
+from __future__ import annotations
+
+from functools import cache
+
+from tests.sim.story import Story, tell
+
+
+@cache
+def undisturbed() -> Story:
+    return tell()

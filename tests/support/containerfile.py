@@ -1,0 +1,15 @@
+"""The instructions of the Containerfile."""
+
+from __future__ import annotations
+
+import re
+
+from tools.docs.markdown import ROOT, read
+
+TEXT = re.sub(r"^#.*\n", "", read(ROOT / "Containerfile"), flags=re.MULTILINE).replace("\\\n", "")
+
+
+LINES = [tuple(line.split(None, 1)) for line in TEXT.splitlines() if line]
+
+
+RUNS = [rest for word, rest in LINES if word == "RUN"]

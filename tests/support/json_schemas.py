@@ -1,0 +1,15 @@
+"""Validates a document against the schema that the product prints."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import jsonschema
+
+from orchestrator.cli.schema import schemas
+
+
+def fits(name: str, document: Any) -> None:
+    schema = schemas()[name]()
+    jsonschema.Draft202012Validator.check_schema(schema)
+    jsonschema.validate(document, schema, jsonschema.Draft202012Validator)

@@ -1,0 +1,18 @@
+"""A home directory for a command, and what the command leaves in it."""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+
+from tests.support.watching import paths_below
+
+
+def environment(home: Path) -> dict[str, str]:
+    """Everything that the command writes is below ``home``."""
+    home.mkdir(exist_ok=True)
+    return {**os.environ, "HOME": str(home), "XDG_CACHE_HOME": str(home / "cache"), "TMPDIR": str(home)}
+
+
+def left(home: Path) -> list[Path]:
+    return [path for path in paths_below(home) if not path.is_dir() or path.name.startswith("orchestrator-")]

@@ -1,0 +1,47 @@
+"""The report of a run, as a sample."""
+
+from __future__ import annotations
+
+from orchestrator.core.model.plan import Plan
+from orchestrator.core.report.run_report import End, Report, make_report
+from orchestrator.core.runs.result import Result
+from orchestrator.core.runs.timeline import Event
+from orchestrator.core.text import at_utc
+from tests.support import builders
+
+BEGAN_S = 1795317000
+
+
+PROOF = {"cluster_id": "8d5f1b0c2a3e4f60", "revision": "48213", "hash_kv": "2893040912"}
+
+
+def history(plan: Plan, *, reason: str = "") -> list[Event]:
+    """Two attempts: the first fails in phase keep; the second, a day later, goes through."""
+    now_s = BEGAN_S
+    events: list[Event] = []
+
+    def tell(kind: str, **fields: object) -> None:
+        events.append({"at_utc": at_utc(now_s), "kind": kind, **fields})
+
+    for attempt in ("1-5f1c0a", "2-77ab01"):
+        tell("attempt", attempt=attempt, laptop=builders.LAPTOP, tool_version="0.1.0")
+        for phase in plan.phases:
+            if attempt.startswith("2") and phase.name in ("claim", "safeguard", "stage", "resolve", "stop", "down"):
+                continue
+            tell("phase", phase=phase.name)
+            for step in phase.steps:
+                tell("step-started", step=step.id, attempt=attempt)
+                now_s += 1
+                fails = phase.name == "keep" and attempt.startswith("1")
+                tell("step-ended", step=step.id, attempt=attempt, ok=not fails, reason=reason if fails else "")
+            if phase.name == "keep" and attempt.startswith("1"):
+                break
+            tell("barrier", phase=phase.name, answer="yes")
+        tell("attempt-ended", exit_code=0 if attempt.startswith("2") else 10, error=reason if attempt[0] == "1" else "")
+        now_s += 86400
+    return events
+
+
+def report_of(plan: Plan, reason: str = "exit 1: no space left") -> Report:
+    end = End(Result(proof=PROOF), 251.0)
+    return make_report(plan, history(plan, reason=reason), "2026-11-22T04:00:00Z", BEGAN_S + 200000, end=end)

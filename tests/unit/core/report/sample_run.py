@@ -1,0 +1,61 @@
+"""The state and the result of a run, as samples."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import Any
+
+from orchestrator.core.hosts.view import Claim
+from orchestrator.core.model.outcome import ActRecord, ActState
+from orchestrator.core.model.plan import Plan
+from orchestrator.core.report.outlook import Outlook, outlook
+from orchestrator.core.runs.result import Result
+from orchestrator.core.runs.status import State, phase_states
+from orchestrator.core.runs.timeline import Outage
+from tests.support import builders
+
+PROOF = {"cluster_id": "8d5f1b0c2a3e4f60", "revision": "48213", "hash_kv": "2893040912"}
+
+
+def good_result(**changed: Any) -> Result:
+    values: dict[str, Any] = {"proof": PROOF, "stopped_at_s": 10.0, "up_at_s": 68.4, "dwell_s": 2.0}
+    values |= {"etcd_down_at_s": 13.0, "etcd_up_at_s": 54.0}
+    return Result(**{**values, **changed})
+
+
+@dataclass
+class Hosts:
+    """Markers of a run whose plan is ``plan``, host by host."""
+
+    plan: Plan
+    records: dict[str, list[ActRecord]] = field(default_factory=dict)
+
+    def mark(
+        self, host: str, step: str, state: ActState = ActState.ENDED, code: int | None = 0, attempt: int = 1
+    ) -> None:
+        self.records.setdefault(host, []).append(ActRecord(step, attempt, state, code))
+
+    def stands(self) -> Mapping[str, Mapping[State, tuple[str, ...]]]:
+        return {one.phase.name: one.hosts for one in phase_states(self.plan, self.records)}
+
+
+def in_stop() -> Hosts:
+    """A run in phase stop: one master through, one at work, one whose act died."""
+    hosts = Hosts(builders.plan())
+    for name in hosts.plan.masters:
+        hosts.mark(name, "claim.take")
+        hosts.mark(name, "stop.hold")
+    for step in ("stop.unit.kublr", "stop.unit.kublr-kubelet", "stop.processes"):
+        hosts.mark("master-1", step)
+    hosts.mark("master-2", "stop.unit.kublr", ActState.RUNNING, None)
+    hosts.mark("master-3", "stop.unit.kublr", ActState.DIED, None)
+    return hosts
+
+
+def claim(silent_s: int | None) -> Claim:
+    return Claim(builders.RUN, "1-5f1c0a", builders.LAPTOP, "2026-11-22T03:11:02Z", silent_s)
+
+
+def outlook_of(hosts: Hosts, claims: Mapping[str, Claim], outage: Outage | None = None) -> Outlook:
+    return outlook(hosts.plan, hosts.records, claims, "", outage, 250)

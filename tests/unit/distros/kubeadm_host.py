@@ -1,0 +1,37 @@
+"""The facts of a kubeadm master."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from orchestrator.core.hosts.view import MasterView
+from orchestrator.core.inventory.inventory import Host, Role
+from orchestrator.distros import KUBEADM
+from tests.unit.distros.pods import part, pod_facts
+
+MANIFEST = Path(__file__).parents[2] / "e2e/lab/kubeadm/etcd.yaml"
+
+
+RUNNING = "Id=kubelet.service\nLoadState=loaded\nActiveState=active\n"
+
+
+def manifest(**changed: str) -> str:
+    values = {"ADDRESS": "10.30.0.12", "HOST": "cp-2", "STATE": "existing", "DATA": "/var/lib/etcd"} | changed
+    values.setdefault("INITIAL_CLUSTER", "cp-1=https://10.30.0.11:2380,cp-2=https://10.30.0.12:2380")
+    text = MANIFEST.read_text()
+    for name, value in values.items():
+        text = text.replace(f"@{name}@", value)
+    return text
+
+
+def host() -> Host:
+    return Host(name="cp-2", role=Role.MASTER, address="10.30.0.12", node="cp-2")
+
+
+REST = {f"{name}.yaml": part(name) for name in ("kube-apiserver", "kube-controller-manager", "kube-scheduler")}
+
+
+def read(files: dict[str, str] | None = None, units: str = RUNNING, **more: str) -> MasterView:
+    """A master with kubeadm's manifests, some of them changed or added."""
+    facts = pod_facts({"etcd.yaml": manifest()} | REST | (files or {}))
+    return KUBEADM.read_host(host(), facts | {"units": units} | more, 0.0)

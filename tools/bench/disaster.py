@@ -1,0 +1,112 @@
+"""`make bench-disaster`: time to serve when the quorum is lost before the command, against a minimal SSH script.
+
+Each round destroys the databases of two of three masters of a real kubeadm cluster, and waits until no API server is
+ready. The time runs from the first command until every API server answers /readyz.
+
+    ROUNDS    of each contender (3)
+    SIZE_MB   of the backup (20)
+"""
+
+from __future__ import annotations
+
+import os
+import statistics
+import sys
+import tempfile
+import time
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
+from functools import partial
+from pathlib import Path
+
+from tests.e2e.lab.commands import LabError, each, run
+from tests.e2e.lab.laptop import Laptop
+from tests.e2e.real import kubeadm
+from tests.e2e.real.cluster import Real
+from tests.e2e.real.scene import Scene
+from tools.bench.real import seed
+from tools.bench.real_contenders import Bench, product, restart_workers
+from tools.bench.real_steps import API, DATA, SNAPSHOT, TOOL, peer_answers, steps
+from tools.bench.turns import play_by_turns
+
+OURS, SCRIPT = "orchestrator", "minimal script"
+_KILL = f"systemctl stop kubelet; pkill -9 -x '{API}|etcd'; while pgrep -x '{API}|etcd'; do sleep 0.05; done"
+_SWAP = f"rm -rf {DATA}/member && mv {DATA}/new/member {DATA}/member && rmdir {DATA}/new"
+_DAMAGE = f"dd if=/dev/urandom of={DATA}/member/snap/db bs=4096 count=4 conv=notrunc && pkill -9 -x etcd"
+
+
+def script(bench: Bench, stage: dict[str, str], waits: dict[str, str]) -> None:
+    """Copy, restore beside the old data, kill and swap, each on all masters at once; then start. Nothing is checked.
+
+    The members start one after the other. Together, they may wait 20 s for one another's initial corruption check.
+    """
+    real = bench.scene.real
+
+    def ssh(host: str, text: str) -> None:
+        run(["ssh", *bench.ssh_options, f"root@{real.machines.addresses[host]}", text])
+
+    def prepare(host: str) -> None:
+        run(["scp", *bench.ssh_options, str(bench.scene.backup), f"root@{real.machines.addresses[host]}:{SNAPSHOT}"])
+        ssh(host, stage[host])
+
+    for step in (prepare, partial(ssh, text=_KILL), partial(ssh, text=_SWAP)):
+        each(stage, step)
+    for host, wait in waits.items():
+        ssh(host, f"systemctl start kubelet\n{wait}")
+
+
+def play(bench: Bench, name: str) -> tuple[str, float]:
+    """Destroy the quorum and time one contender. Raises LabError if the cluster is not as in the backup."""
+    scene, real = bench.scene, bench.scene.real
+    if scene.texts() != scene.later:
+        scene.move_on()
+    stage, servers = steps(scene).beside, [host.name for host in real.hosts.servers]
+    waits = {host: peer_answers(scene, host) for host in stage}
+    each(real.hosts.masters[:2], lambda host: real.machines.shell(host.name, _DAMAGE))
+    real.wait(lambda: not any(map(real.ready, servers)), "the outage")
+    with ThreadPoolExecutor(1) as pool:
+        began_s = time.monotonic()
+        done = pool.submit(product, bench) if name == OURS else pool.submit(script, bench, stage, waits)
+        for host in servers:
+            while not real.ready(host, within_s=0.5):  # an old API server takes seconds to say no
+                if done.done():
+                    done.result()
+                time.sleep(0.25)
+        took_s = time.monotonic() - began_s
+        done.result()
+    if name == SCRIPT:
+        restart_workers(bench)
+    real.wait(lambda: all(scene.texts(host) == scene.known for host in servers), "the backup's objects")
+    scene.wait_pods("kept", 2)
+    return name, took_s
+
+
+def main() -> int:
+    try:
+        real = replace(Real.from_environment(), layout=kubeadm.LAYOUT)
+        was_up = real.is_up()
+        real.up()
+        seed(real, int(os.environ.get("SIZE_MB") or 20))
+        for master in real.hosts.masters:  # the script finds etcdutl installed
+            tool = str(real.folder / "bin" / "etcdutl")
+            run(["docker", "cp", "--follow-link", tool, f"{real.machines.container(master.name)}:{TOOL}"])
+        with tempfile.TemporaryDirectory() as folder:
+            scene = Scene(real)
+            scene.prepare(Laptop(Path(folder, "home"), None), Path(folder))
+            rounds = int(os.environ.get("ROUNDS") or 3)
+            played = play_by_turns((OURS, SCRIPT), partial(play, Bench(scene, "none")), rounds)
+    except LabError as error:
+        print(f"error: {error}\nnext: make real-down, then make bench-disaster", file=sys.stderr)
+        return 1
+    times = {name: [took_s for who, took_s in played if who == name] for name in (OURS, SCRIPT)}
+    for name, seconds in times.items():
+        print(f"{name}: median {statistics.median(seconds):.1f} s ({min(seconds):.1f} to {max(seconds):.1f})")
+    ratio = statistics.median(times[OURS]) / statistics.median(times[SCRIPT])
+    print(f"ratio disaster-vs-script: {ratio:.2f}")
+    if not was_up:
+        real.down()
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,169 @@
+"""`make bench-snapshot`: our readers of a snapshot against `etcdutl snapshot status` and `sha256sum`, on the same file.
+
+Each is its own process, measured from start to end, by turns. What is compared is processor time, because wall time
+depends on what else the machine does. *Figures* is `inspect` without the Kubernetes contents: what `status` prints,
+plus the sha256 and the HashKV, which `status` does not check; *without sha256* does not check it either. Writes
+docs/evidence/bench-snapshot.md.
+"""
+
+from __future__ import annotations
+
+import os
+import statistics
+import subprocess
+import sys
+import threading
+import time
+from collections.abc import Callable
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from pathlib import Path
+
+from tests.e2e.lab.lab import REPOSITORY
+from tests.support.snapshots import ETCDUTL, make_snapshot
+from tools.bench.cluster import KEYS, SNAPSHOTS, VALUE_BYTES
+from tools.bench.figures import INSTALLED, load, machine
+from tools.bench.memory import SAMPLE_S, SMALL_VALUE_BYTES, anonymous_bytes
+
+ROUNDS = int(os.environ.get("ROUNDS", "5"))
+PAGE = REPOSITORY / "docs" / "evidence" / "bench-snapshot.md"
+FILES = ((KEYS, VALUE_BYTES), (1_000_000, SMALL_VALUE_BYTES))
+GOAL_BYTES = 200_000_000
+
+_FIGURES = """
+import sys
+from pathlib import Path
+from orchestrator.adapters import snapshot_file
+from orchestrator.etcd.details import read_details
+from orchestrator.etcd.snapshot import Digest
+if "unhashed" in sys.argv:
+    snapshot_file.digest = lambda buffer, _: Digest("", len(buffer) - 32, True, True)
+found = snapshot_file.open_snapshot(Path(sys.argv[1]))
+print(found.facts, read_details(found.database, found.keys))
+"""
+
+
+@dataclass(frozen=True, slots=True)
+class Took:
+    """The resources of one process. ``anonymous_bytes`` is the peak in /proc/PID/status."""
+
+    wall_s: float
+    cpu_s: float
+    anonymous_bytes: int
+
+
+def ours(*words: str) -> Callable[[Path], list[str]]:
+    return lambda path: [sys.executable, "-m", "orchestrator", "snapshot", words[0], str(path), *words[1:], "--quiet"]
+
+
+CONTENDERS: dict[str, Callable[[Path], list[str]]] = {
+    "etcdutl snapshot status": lambda path: [str(ETCDUTL), "snapshot", "status", str(path), "--write-out=json"],
+    "sha256sum": lambda path: ["sha256sum", str(path)],
+    "figures without sha256": lambda path: [sys.executable, "-c", _FIGURES, str(path), "unhashed"],
+    "figures": lambda path: [sys.executable, "-c", _FIGURES, str(path)],
+    "snapshot inspect": ours("inspect", "--json"),
+    "snapshot verify": ours("verify", "--json"),
+    "snapshot ls": ours("ls", "--json"),
+    "snapshot get": ours("get", "configmaps/object-0000001", "-n", "namespace-1", "-o", "raw"),
+}
+STATUS, SHA256SUM = "etcdutl snapshot status", "sha256sum"
+GOALS = (
+    ("figures without sha256", STATUS, 1.3),
+    ("figures", STATUS, 1.3),
+    ("snapshot inspect", STATUS, 2.5),
+    ("snapshot verify", SHA256SUM, 2.0),
+)
+
+_PAGE = """# How fast a snapshot is read
+
+`make bench-snapshot` wrote this page on {date}.
+
+| | |
+| --- | --- |
+| machine | {machine} |
+| load average before the first round, after the last | {before}, {after} |
+| rounds | {rounds} of each, by turns; medians |
+
+{tables}
+
+Compare the processor times: the wall clock depends on what else the machine does. *Figures* is
+`snapshot inspect` without the Kubernetes objects. It checks the sha256 and computes the HashKV, and
+`etcdutl snapshot status` does neither. `sha256sum` does not use the processor's instructions for
+SHA-256 on every machine; `orchestrator` does.
+"""
+
+
+def took(argv: list[str]) -> Took:
+    """Run a program and measure it. Raises CalledProcessError if it fails."""
+    began, peaks = time.monotonic(), [0]
+    process = subprocess.Popen(argv, stdout=subprocess.DEVNULL, env=INSTALLED)
+    ended = threading.Event()
+
+    def watch() -> None:
+        while not ended.wait(SAMPLE_S):
+            peaks.append(anonymous_bytes(process.pid))
+
+    watcher = threading.Thread(target=watch)
+    watcher.start()
+    _, code, usage = os.wait4(process.pid, 0)
+    wall_s = time.monotonic() - began
+    process.returncode = os.waitstatus_to_exitcode(code)
+    ended.set()
+    watcher.join()
+    if process.returncode:
+        raise subprocess.CalledProcessError(process.returncode, argv)
+    return Took(wall_s, usage.ru_utime + usage.ru_stime, max(peaks))
+
+
+def median(runs: list[Took]) -> Took:
+    return Took(
+        statistics.median(one.wall_s for one in runs),
+        statistics.median(one.cpu_s for one in runs),
+        max(one.anonymous_bytes for one in runs),
+    )
+
+
+def by_turns(path: Path) -> dict[str, Took]:
+    """Return the median of each contender. The file is read once before, to fill the page cache."""
+    took(CONTENDERS[SHA256SUM](path))
+    runs: dict[str, list[Took]] = {name: [] for name in CONTENDERS}
+    for _ in range(ROUNDS):
+        for name, contender in CONTENDERS.items():
+            runs[name].append(took(contender(path)))
+    return {name: median(each) for name, each in runs.items()}
+
+
+def table(path: Path, keys: int, found: dict[str, Took]) -> str:
+    """Return the figures for one file: a table, and the ratios with their goals."""
+    lines = [f"{path.stat().st_size / 1e6:,.0f} MB, {keys:,} keys:", ""]
+    lines += ["| program | processor | wall | memory, peak |", "| --- | --: | --: | --: |"]
+    for name, it in found.items():
+        lines.append(f"| {name} | {it.cpu_s:.2f} s | {it.wall_s:.2f} s | {it.anonymous_bytes / 1e6:.0f} MB |")
+    lines += ["", "```"]
+    for name, other, goal in GOALS:
+        lines.append(f"ratio {name} / {other}: {found[name].cpu_s / found[other].cpu_s:.2f} (goal {goal})")
+    peak = max(it.anonymous_bytes for it in found.values())
+    return "\n".join([*lines, f"ratio memory: {peak / GOAL_BYTES:.2f} of 200 MB (goal 1.00)", "```"])
+
+
+def main() -> int:
+    before, tables = load(), []
+    for keys, value_bytes in FILES:
+        path = make_snapshot(SNAPSHOTS, keys=keys, value_bytes=value_bytes)
+        tables.append(table(path, keys, by_turns(path)))
+        print(tables[-1], flush=True)
+    PAGE.write_text(
+        _PAGE.format(
+            date=datetime.now(UTC).strftime("%Y-%m-%d %H:%M UTC"),
+            machine=machine(),
+            before=before,
+            after=load(),
+            rounds=ROUNDS,
+            tables="\n\n".join(tables),
+        )
+    )
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,134 @@
+"""`make bench-stop`: how long three real members take to end when no client is left, by order and by signal.
+
+Each round starts a cluster on loopback with etcd's default timeouts, writes a key and ends the members. Then it starts
+them again on their data, as `abort` would, and reads the key. Writes docs/evidence/bench-stop.md.
+"""
+
+from __future__ import annotations
+
+import os
+import signal
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import ExitStack, contextmanager
+from datetime import UTC, datetime
+from pathlib import Path
+from statistics import median
+
+from tests.e2e.lab.lab import REPOSITORY
+from tests.support import snapshots
+from tests.support.snapshots import Member, Tools
+from tools.bench.figures import machine
+
+ROUNDS = int(os.environ.get("ROUNDS", "5"))
+PAGE = REPOSITORY / "docs" / "evidence" / "bench-stop.md"
+VERSIONS = ("3.5.16", "3.6.16")
+DEFAULTS = ("--heartbeat-interval=100", "--election-timeout=1000", "--unsafe-no-fsync=false")
+KEY = "/registry/last"
+
+Processes = Sequence[subprocess.Popen[bytes]]
+"""The members of one cluster, the leader last."""
+
+_PAGE = """# How fast etcd ends
+
+`make bench-stop` wrote this page on {date}.
+Machine: {machine}.
+
+Three members on loopback, with etcd's default timeouts and without a client. The figures are
+seconds until the last one has ended, of {rounds} rounds. After each round the members started again on
+their data and had the last write.
+
+{table}
+
+```
+{ratios}
+```
+
+A leader that is told to stop hands over to a member that it is connected to. If that member stops
+too, the leader may wait 5 s and two election timeouts. So a restore stops the leader last. SIGKILL
+would save another second, but `abort` needs the old data, and etcd closes it only after SIGTERM.
+A restore sends SIGKILL to an etcd that has not ended after a minute.
+"""
+
+
+def end(processes: Processes, by: signal.Signals = signal.SIGTERM) -> None:
+    for process in processes:
+        process.send_signal(by)
+    for process in processes:
+        process.wait()
+
+
+def leader_last(processes: Processes) -> None:
+    end(processes[:-1])
+    end(processes[-1:])
+
+
+def lose_quorum(processes: Processes) -> None:
+    end(processes[1:], signal.SIGKILL)
+    time.sleep(3)  # until the survivor has noticed
+
+
+Way = Callable[[Processes], None]
+LEADER_LAST, AT_ONCE = "SIGTERM, the leader last", "SIGTERM to all at once"
+WAYS: dict[str, tuple[Way | None, Way]] = {
+    LEADER_LAST: (None, leader_last),
+    AT_ONCE: (None, end),
+    "SIGKILL to all at once": (None, lambda processes: end(processes, signal.SIGKILL)),
+    "no quorum: SIGTERM": (lose_quorum, end),
+    "no quorum: SIGKILL": (lose_quorum, lambda processes: end(processes, signal.SIGKILL)),
+}
+"""What happens before the clock starts, and how the members are ended."""
+
+
+@contextmanager
+def serving(cluster: tuple[Member, ...], folder: Path, tools: Tools) -> Iterator[Processes]:
+    with ExitStack() as stack:
+        started = {it: snapshots.start(it, folder / it.name, *DEFAULTS, cluster=cluster, tools=tools) for it in cluster}
+        stack.callback(end, list(started.values()), signal.SIGKILL)
+        for member in cluster:
+            snapshots.call(member, "kv/range", {"key": snapshots.base64_of(KEY.encode())})  # waits for a leader
+        yield [started[member] for member in sorted(cluster, key=_leads)]
+
+
+def _leads(member: Member) -> bool:
+    status = snapshots.call(member, "maintenance/status", {})
+    return bool(status["leader"] == status["header"]["member_id"])
+
+
+def took_s(tools: Tools, before: Way | None, way: Way) -> float:
+    """One round. Raises AssertionError if the data has lost the write."""
+    cluster = snapshots.members("a", "b", "c")
+    with tempfile.TemporaryDirectory() as folder:
+        with serving(cluster, Path(folder), tools) as processes:
+            snapshots.put(cluster[0], KEY, b"written")
+            if before:
+                before(processes)
+            began_s = time.monotonic()
+            way(processes)
+            seconds = time.monotonic() - began_s
+        with serving(cluster, Path(folder), tools):
+            for member in cluster:
+                assert snapshots.call(member, "kv/range", {"key": snapshots.base64_of(KEY.encode())}).get("kvs")
+    return seconds
+
+
+def main() -> int:
+    rows, ratios = ["| etcd | how | median | longest |", "| --- | --- | --: | --: |"], []
+    for version in VERSIONS:
+        tools = snapshots.tools_of(version)
+        rounds = [{name: took_s(tools, *way) for name, way in WAYS.items()} for _ in range(ROUNDS)]
+        times = {name: [it[name] for it in rounds] for name in WAYS}
+        rows += [f"| {version} | {name} | {median(its):.2f} | {max(its):.2f} |" for name, its in times.items()]
+        ratios.append(f"ratio leader-last-vs-at-once-{version}: {sum(times[LEADER_LAST]) / sum(times[AT_ONCE]):.2f}")
+    table, lines = "\n".join(rows), "\n".join(ratios)
+    date = f"{datetime.now(UTC):%Y-%m-%d}"
+    PAGE.write_text(_PAGE.format(date=date, machine=machine(), rounds=ROUNDS, table=table, ratios=lines))
+    print(f"{table}\n\n{lines}")
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,14 @@
+"""The generated pages of docs/reference/, each with the function that makes it."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from tools.docs import commands, etcd_versions, inventory
+
+REFERENCE = Path(__file__).parents[2] / "docs" / "reference"
+PAGES = {
+    REFERENCE / "commands.md": commands.page,
+    REFERENCE / "etcd-versions.md": etcd_versions.page,
+    REFERENCE / "inventory.md": inventory.page,
+}

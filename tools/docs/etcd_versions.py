@@ -1,0 +1,131 @@
+"""docs/reference/etcd-versions.md, from the rules that the checks use."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from itertools import pairwise
+
+from orchestrator.core.hosts.etcd_tools import Tool, ToolPlace, can_bump, can_restore
+from orchestrator.etcd.versions import Minor, dotted, why_not_started
+from tests.support.snapshots import VERSIONS
+
+MINORS: tuple[Minor, ...] = ((3, 4), (3, 5), (3, 6), (3, 7))
+NEWEST_PATCH = 99
+
+HEAD = f"""\
+# Which etcd, which tool, which snapshot
+
+`make docs-reference` writes this page from the rules that the checks use. Do not edit it by hand. A
+test restores with real programs in every combination ({", ".join(VERSIONS)}), and compares
+what they do with these rules.
+
+`orchestrator check` reads the versions of etcd and of its tools on every master. Before anything
+changes, it blocks what does not work.
+"""
+
+SNAPSHOT = """
+## Which etcd serves which snapshot
+
+"No" means that etcd ends at its start: [refused-version](checks.md#refused-version). "Override"
+means that it serves the data, but that etcd's own rules do not allow the step back:
+[newer-version](checks.md#newer-version).
+
+"""
+
+DOWNGRADE = """
+A snapshot that was taken while `etcdctl downgrade` was in progress knows its target:
+
+"""
+
+TOOL = """
+## Which tool restores for which etcd
+
+The tool's version does not have to be etcd's: the restored member holds the same data, with the
+same HashKV. An etcd of 3.6 or later finds no other member after a restore by etcdctl 3.4.
+
+"""
+
+TAIL = """
+Without the bump, clients that did not notice the outage miss changes until they restart. One master
+without it means that no master does it: [no-bump](checks.md#no-bump). `--etcdutl FILE` sends one
+tool to all masters.
+
+## What differs between versions
+
+| | 3.4 | 3.5 | 3.6 and 3.7 |
+| --- | --- | --- | --- |
+| `totalKey` of `snapshot status` | all entries | all entries | live keys |
+| `snapshot status` and `restore` | etcdctl | etcdutl or etcdctl | etcdutl |
+| asked for the HashKV at a compacted revision | hangs up | says so | says so |
+| members are read from | the v2 store | the v2 store | the database |
+
+`orchestrator snapshot inspect FILE` prints both counts of keys.
+"""
+
+
+def page() -> str:
+    """The whole page."""
+    etcd = [f"etcd {dotted(server)}" for server in MINORS]
+    snapshots = _table("snapshot of", etcd, {f"etcd {dotted(written)}": _served(written) for written in MINORS})
+    downgrades = {
+        f"{dotted(written)}, going down to {dotted(target)}": _in_downgrade(written, target)
+        for target, written in pairwise(MINORS)
+    }
+    tools = {
+        name: (*(_restores(tool, server) for server in MINORS), _bumps(tool))
+        for name, tool in ((f"{name} {dotted(version)}", _tool(name, version)) for name, version in _tools())
+    }
+    return "".join(
+        (
+            *(HEAD, SNAPSHOT, snapshots, DOWNGRADE, _table("snapshot of", etcd, downgrades)),
+            *(TOOL, _table("tool", [*etcd, "bumps the revision"], tools), TAIL),
+        )
+    )
+
+
+def _table(first: str, titles: list[str], rows: dict[str, tuple[str, ...]]) -> str:
+    lines = [(first, *titles), ("---",) * (len(titles) + 1), *((name, *cells) for name, cells in rows.items())]
+    return "".join(f"| {' | '.join(cells)} |\n" for cells in lines)
+
+
+def _served(written: Minor) -> tuple[str, ...]:
+    return _row(lambda server: "**no**" if why_not_started(server, written, None) else _back(written, server))
+
+
+def _in_downgrade(written: Minor, target: Minor) -> tuple[str, ...]:
+    def cell(server: Minor) -> str:
+        if why_not_started(server, written, target):
+            return "**no**"
+        if server == target:
+            return "yes"
+        return _back(written, server) if server < written else "yes, and continues"
+
+    return _row(cell)
+
+
+def _back(written: Minor, server: Minor) -> str:
+    return "override" if written > server else "yes"
+
+
+def _row(cell: Callable[[Minor], str]) -> tuple[str, ...]:
+    return tuple(cell(server) for server in MINORS)
+
+
+def _tools() -> tuple[tuple[str, Minor], ...]:
+    return (("etcdctl", (3, 4)), ("etcdctl", (3, 5)), *(("etcdutl", version) for version in MINORS[1:]))
+
+
+def _tool(name: str, version: Minor, patch: int = NEWEST_PATCH) -> Tool:
+    return Tool(ToolPlace.HOST, f"/usr/bin/{name}", f"{dotted(version)}.{patch}")
+
+
+def _restores(tool: Tool, server: Minor) -> str:
+    return "yes" if can_restore(tool, f"{dotted(server)}.0") else "**no**"
+
+
+def _bumps(tool: Tool) -> str:
+    """The first patch that can."""
+    minor = tool.version.rpartition(".")[0]
+    able = (f"{minor}.{patch}" for patch in range(NEWEST_PATCH))
+    first = next(version for version in able if can_bump(Tool(tool.place, tool.path, version), version))
+    return "yes" if first.endswith(".0") else f"from {first}"

@@ -1,0 +1,119 @@
+"""`make docs-pictures`: the pictures of the pages, from what a restore of the demo has written on its laptop.
+
+`python -m tools.docs.pictures FOLDER` draws another run: FOLDER has its plan, journal and report.
+"""
+
+from __future__ import annotations
+
+import io
+import re
+import shutil
+import subprocess
+import sys
+from collections.abc import Sequence
+from pathlib import Path
+
+from rich.console import Console
+
+from orchestrator.adapters.journal import read_journal
+from orchestrator.adapters.screen.live import LiveReporter
+from orchestrator.adapters.screen.plan_tables import print_plan
+from orchestrator.adapters.screen.run_tables import print_status
+from orchestrator.core.hosts.view import Claim
+from orchestrator.core.model.outcome import ActRecord, ActState
+from orchestrator.core.model.plan import Plan
+from orchestrator.core.report.outlook import outlook
+from orchestrator.core.runs.timeline import Event, moment, outage
+from orchestrator.errors import ours
+from tests.support.browser import chromium
+from tests.support.screens import StillClock
+from tools.docs.markdown import ROOT
+
+PICTURES = ROOT / "docs" / "pictures"
+COLUMNS, MOST_BYTES = 100, 100_000
+INVENTORY = "orchestrator.yml"
+LAPTOP, SNAPSHOT = "ana@laptop", "/home/ana/backup.db"
+"""What the pictures show instead of the machine and the folder that the demo has used."""
+_FONTS = re.compile(r"@font-face \{.*?\}\s*", re.DOTALL)
+
+
+def terminal() -> Console:
+    return Console(file=io.StringIO(), record=True, width=COLUMNS, markup=False, emoji=False, highlight=False)
+
+
+def save(console: Console, name: str, command: str) -> None:
+    """Save what the console shows, without the fonts that a browser would load from elsewhere."""
+    svg = console.export_svg(title=f"orchestrator {command}", unique_id=name)
+    (PICTURES / f"{name}.svg").write_text(_FONTS.sub("", svg), encoding="utf-8")
+
+
+def draw_status(plan: Plan, events: Sequence[Event]) -> None:
+    """Draw what `status` showed between the first attempt, which was interrupted, and the second."""
+    second = [event["kind"] for event in events].index("attempt", 1)
+    first, looked_at_s = events[:second], moment(str(events[second]["at_utc"]))
+    begun = first[0]
+    claim = Claim(plan.run, str(begun["attempt"]), LAPTOP, str(begun["at_utc"]), None)
+    records: dict[str, list[ActRecord]] = {host.name: [] for host in plan.inventory.hosts}
+    for event in (event for event in first if event["kind"] == "step-ended"):
+        name, _, host = str(event["step"]).partition("/")
+        records[host].append(ActRecord(name, 1, ActState.ENDED, 0))
+    claims = dict.fromkeys(plan.masters, claim)
+    console = terminal()
+    found = outlook(plan, records, claims, "", outage(plan, first), looked_at_s)
+    print_status(console, plan, records, claims, INVENTORY, found)
+    save(console, "status", "status")
+
+
+def draw_live(plan: Plan, events: Sequence[Event]) -> None:
+    """Draw the moving screen while the masters start."""
+    phase = next(it for it in plan.phases if it.name == "start")
+    titles = {step.id: step.title for step in phase.steps}
+    begin = next(number for number, it in enumerate(events) if it.get("phase") == "start")
+    clock = StillClock(moment(str(events[begin - 1]["at_utc"])))
+    console = terminal()
+    with LiveReporter(Console(file=io.StringIO(), width=COLUMNS), clock) as reporter:
+        reporter.phase(phase.name, phase.title, plan.masters)
+        for event in events[begin + 1 :]:
+            host, step = str(event.get("step", "")).partition("/")[2], str(event.get("step", ""))
+            clock.now_s = moment(str(event["at_utc"]))
+            if event["kind"] == "step-ended" and step.startswith("start.services"):
+                break
+            state = "acting" if event["kind"] == "step-started" else "done"
+            reporter.step(host, step, state, titles.get(step, ""))
+        console.print(reporter.render())
+    save(console, "live", "restore")
+
+
+def draw(folder: Path) -> None:
+    """Draw all pictures of a run that was interrupted once."""
+    PICTURES.mkdir(exist_ok=True)
+    plan = Plan.model_validate_json((folder / "plan.json").read_text(encoding="utf-8"))
+    plan = plan.model_copy(update={"snapshot_path": SNAPSHOT})
+    events = tuple(read_journal(folder))
+    console = terminal()
+    following = ours("restore", "--snapshot", SNAPSHOT).line(INVENTORY)
+    print_plan(console, plan, brief=True, next_step=following)
+    save(console, "plan", "plan --snapshot backup.db --summary")
+    draw_status(plan, events)
+    draw_live(plan, events)
+    chromium(folder / "report.html", "--window-size=900,670", f"--screenshot={PICTURES / 'report.png'}")
+
+
+def main(folders: Sequence[str]) -> int:
+    if folders:
+        draw(Path(folders[0]))
+    else:
+        demo = ROOT / ".cache" / "pictures"
+        subprocess.run([sys.executable, "-m", "tools.demo", "--folder", str(demo), "--newcomer"], check=True)
+        (page,) = demo.glob("laptop/newcomer/state/orchestrator/*/*/report.html")
+        draw(page.parent)
+        shutil.rmtree(demo)
+    chromium(ROOT / "build/site/docs/restore.html", "--window-size=1100,520", f"--screenshot={PICTURES / 'site.png'}")
+    large = [path.name for path in PICTURES.iterdir() if path.stat().st_size > MOST_BYTES]
+    if large:
+        print(f"error: larger than {MOST_BYTES} bytes: {', '.join(large)}", file=sys.stderr)
+    return len(large)
+
+
+if __name__ == "__main__":
+    sys.exit(main(sys.argv[1:]))
