@@ -1,9 +1,9 @@
-# make bench-outage    the outage of a restore: ours, by hand, Ansible (about 10 minutes; ROUNDS=1: 4)
+# Each benchmark prints its results; docs/benchmarks.md has the current ones.
+# make bench-outage    the outage of a restore: ours, scripted steps, Ansible (about 10 minutes; ROUNDS=1: 4)
 # make bench-transfer  one file brought to every master over three links: ours, scp, Ansible, pyinfra (25 minutes; SIZE)
-# make bench-real      the outage on real Kubernetes: ours, by hand, Ansible, a peer's order (25 minutes; ROUNDS=1: 9)
+# make bench-real      the outage on real Kubernetes: ours, scripted steps, Ansible, a peer's order (25 minutes; ROUNDS=1: 9)
 # make bench-disaster  time to serve after the quorum is lost: ours, a minimal SSH script (8 minutes)
 # make bench-line      round trips of a restore over a slow line, without Docker (12 minutes; ROUNDS=1: 4)
-# make bench-earlier   `plan` and the outage against an earlier commit: COMMIT=… (6 minutes)
 # make bench-stop      how long real etcd takes to end: the leader last or not, SIGTERM or SIGKILL (4 minutes)
 # make bench-memory    the laptop's memory for snapshots of 20 MB, 400 MB and 4 GB (10 GB of disk for a while)
 # make bench-snapshot  `snapshot inspect`, `verify`, `ls`, `get` against `etcdutl snapshot status` and `sha256sum`: time, memory
@@ -11,14 +11,14 @@
 # make bench-fleet     facts from 200 SSH hosts: ours, Ansible, pyinfra; time, processor, memory (6 minutes)
 # make bench-verify    `fleet verify` of 60 small backups, against one after the other (a minute)
 # make bench-help      how long `orchestrator --help` takes
-# make bench-test      the tests among them: the memory for 27 MB and 433 MB; the figures of transfers
-BENCHES := bench-outage bench-real bench-disaster bench-transfer bench-memory bench-snapshot bench-packed bench-fleet bench-help bench-line bench-verify bench-stop bench-earlier
+# make bench-test      asserts that the laptop's memory is the same for snapshots of 27 MB and 433 MB
+BENCHES := bench-outage bench-real bench-disaster bench-transfer bench-memory bench-snapshot bench-packed bench-fleet bench-help bench-line bench-verify bench-stop
 
 .PHONY: $(BENCHES) bench-test
-bench-outage bench-transfer bench-earlier: export LAB ?= bench
-bench-outage bench-transfer bench-earlier: export LAB_SUBNET ?= 172.30.80
+bench-outage bench-transfer: export LAB ?= bench
+bench-outage bench-transfer: export LAB_SUBNET ?= 172.30.80
 $(BENCHES): $(VENV_READY)
 	@.venv/bin/python -m tools.bench.$(@:bench-%=%)
 
 bench-test: $(VENV_READY)
-	$(PYTEST) tools/bench
+	$(PYTEST) -m soak tests/e2e/test_memory.py

@@ -110,5 +110,5 @@ def _logins(lab: Lab, hosts: dict[str, dict[str, str]]) -> dict[str, Login]:
 
 
 def old_copy() -> str:
-    """Return the path at which people keep the old data when they restore by hand."""
+    """Return the path at which the scripted steps and the playbook keep the old data."""
     return f"{DATA}.before"

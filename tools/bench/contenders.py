@@ -1,4 +1,4 @@
-"""Contenders for the same restore: the product with both strategies, parallel shells by hand, and Ansible.
+"""Contenders for the same restore: the product with both strategies, scripted steps, and Ansible.
 
 A plain stop and start of the same services, without a restore, is the lower bound. All log in as the inventory
 says, one master per way to become root, and start with warm connections and with the snapshot already on every
@@ -77,10 +77,11 @@ def stop_start(cluster: Cluster) -> Claimed:
     return Claimed(ended_s, ended_s - began_s)
 
 
-def by_hand(cluster: Cluster) -> Claimed:
+def scripted_steps(cluster: Cluster) -> Claimed:
     """Run every step on all masters at once, and the next one when all have done it.
 
-    It is the best that a person with a shell open on each master can do, who needs no time to read or type.
+    Unlike the product, the script does not hash the old data, flush the scheduled file, hold the services down, or
+    prove that the raft log is new.
     """
     steps = (
         _STOP,

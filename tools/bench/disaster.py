@@ -24,6 +24,7 @@ from tests.e2e.lab.laptop import Laptop
 from tests.e2e.real import kubeadm
 from tests.e2e.real.cluster import Real
 from tests.e2e.real.scene import Scene
+from tools.bench.machine import describe_machine, load
 from tools.bench.real import seed
 from tools.bench.real_contenders import Bench, product, restart_workers
 from tools.bench.real_steps import API, DATA, SNAPSHOT, TOOL, peer_answers, steps
@@ -94,11 +95,13 @@ def main() -> int:
             scene = Scene(real)
             scene.prepare(Laptop(Path(folder, "home"), None), Path(folder))
             rounds = int(os.environ.get("ROUNDS") or 3)
+            load_before = load()
             played = play_by_turns((OURS, SCRIPT), partial(play, Bench(scene, "none")), rounds)
     except LabError as error:
         print(f"error: {error}\nnext: make real-down, then make bench-disaster", file=sys.stderr)
         return 1
     times = {name: [took_s for who, took_s in played if who == name] for name in (OURS, SCRIPT)}
+    print(f"{describe_machine(load_before)}\n")
     for name, seconds in times.items():
         print(f"{name}: median {statistics.median(seconds):.1f} s ({min(seconds):.1f} to {max(seconds):.1f})")
     ratio = statistics.median(times[OURS]) / statistics.median(times[SCRIPT])

@@ -2,8 +2,14 @@
 
 The hosts are 200 real OpenSSH servers on this machine. Each contender runs the product's own look at a worker on
 each host and returns its answer; it starts without a connection. The best number of concurrent hosts for Ansible
-and pyinfra is tried first, on a quarter of the hosts. Takes about five minutes, and writes
-docs/evidence/bench-fleet.md with its plot.
+and pyinfra is tried first, on a quarter of the hosts. Takes about five minutes.
+
+*Ansible, setup* instead gathers Ansible's smallest set of facts, for which the hosts need Python. Ansible uses
+pipelining and shares its connections.
+
+Hosts and contenders share this machine's CPUs, which limits every wall clock in the first table. In the second table
+("elsewhere") the hosts send a recorded response after a delay, as separate machines would; logins, sessions and bytes
+are the same.
 """
 
 from __future__ import annotations
@@ -25,11 +31,10 @@ from orchestrator.adapters.templates import read_templates
 from orchestrator.core.scripts import Scripts
 from orchestrator.distros import DISTROS
 from tests.e2e.lab.lab import REPOSITORY
-from tools.bench import fleet_page
-from tools.bench.figures import load
+from tools.bench.fleet_figures import ANSIBLE, OURS, PYINFRA, SETUP, Run, ratios, select, table
 from tools.bench.fleet_hosts import Hosts, serving
-from tools.bench.fleet_page import ANSIBLE, OURS, PYINFRA, SETUP, Run
 from tools.bench.fleet_watch import measured
+from tools.bench.machine import describe_machine, load
 
 HOSTS = int(os.environ.get("HOSTS", "200"))
 ROUNDS = int(os.environ.get("ROUNDS", "2"))
@@ -151,12 +156,10 @@ def main() -> int:
                     bench.play(contender, place)
         for contender in (OURS, SETUP):
             bench.play(contender, few)
-    here = [run for run in bench.runs if not run.recorded]
-    for runs in (here, fleet_page.select(bench.runs, HOSTS, recorded=True)):
-        print(f"\n{fleet_page.table(runs)}")
-    print(f"\nload average {load()} at the end")
-    print(fleet_page.ratios(bench.runs, HOSTS))
-    fleet_page.write(bench.runs, HOSTS, names, f"{load_before}, {load()}", AT_ONCE)
+    print(f"\n{describe_machine(load_before)}\nversions: {'; '.join(names)}")
+    print(f"\n{table([run for run in bench.runs if not run.recorded])}")
+    print(f"\nWith recorded responses, as from hosts elsewhere:\n\n{table(select(bench.runs, HOSTS, recorded=True))}")
+    print(f"\n{ratios(bench.runs, HOSTS)}")
     return 0
 
 

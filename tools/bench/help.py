@@ -9,10 +9,9 @@ import sys
 import time
 from pathlib import Path
 
-from tools.bench.figures import INSTALLED
+from tools.bench.machine import INSTALLED, describe_machine, load
 
 RUNS = 10
-GOAL_S = 0.3
 ORCHESTRATOR = str(Path(sys.executable).with_name("orchestrator"))
 
 
@@ -29,12 +28,14 @@ def seconds(*argv: str) -> tuple[float, float]:
 
 
 def main() -> int:
+    load_before = load()
     python = seconds(sys.executable, "-c", "pass")
     whole = seconds(ORCHESTRATOR, "--help")
+    print(f"{describe_machine(load_before)}\n")
     print("| command | wall clock | processor |\n| --- | --: | --: |")
     print(f"| python -c pass | {python[0]:.2f} s | {python[1]:.2f} s |")
     print(f"| orchestrator --help | {whole[0]:.2f} s | {whole[1]:.2f} s |")
-    print(f"\nratio help: {whole[0] / GOAL_S:.2f} of {GOAL_S} s (goal 1.00); load average {os.getloadavg()[0]:.1f}")
+    print(f"\nratio help-vs-bare-python: {whole[0] / python[0]:.2f}")
     return 0
 
 

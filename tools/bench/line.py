@@ -1,7 +1,12 @@
-"""`make bench-line`: what a slow line costs a restore, in seconds and in round trips; it writes its page.
+"""`make bench-line`: what a slow link costs a restore, in seconds and in round trips.
 
-The demo's cluster is restored through proxies that delay every byte. `traced.py` counts the round trips that follow one
-another, and so does the proxies' own log.
+The demo's cluster is restored through proxies that delay every byte. Of the rounds on each link, the one with the
+median outage is printed.
+
+A round trip is a request to one or more hosts and the last response. Sequential round trips are counted twice on the
+slowest link: inside the program by `traced.py`, and from the proxies' log. The proxies see no contents, and count every
+script that is sent a round trip or more after the previous one. Opening the connections takes six more round trips.
+The whole run ends with phase release: what is read for the report does not count.
 """
 
 from __future__ import annotations
@@ -15,12 +20,11 @@ import tempfile
 from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass
-from datetime import UTC, datetime
 from pathlib import Path
 
+from tools.bench.machine import describe_machine, load
 from tools.bench.slow_line import SlowLine, questions
 from tools.bench.traced import AFTER, BEFORE, round_trips, seconds, spans
-from tools.bench.transfer_plot import Bar, Group, plot
 from tools.demo.cluster import NAME, Cluster, hosts
 from tools.demo.host.init import adopt_orphans, end_descendants
 from tools.demo.hosts import Folders
@@ -32,37 +36,6 @@ PORT = 2223
 KEYS = 2000
 ROUNDS = int(os.environ.get("ROUNDS", "3"))
 OUTAGE = ("stop", "down", "keep", "commit", "start", "api")
-RED, BLUE = "#e5534b", "#539bf5"
-PAGE = Path("docs/evidence/bench-line.md")
-_PAGE = """# A restore over a slow line
-
-`make bench-line` wrote this page on {date}. It restores the demo's cluster (three masters, two
-workers, {keys:,} keys) through proxies that delay every byte. Load average {load:.1f} on 2 processors.
-Of {rounds} rounds on each line, by turns, this is the one with the median outage.
-
-| round trip | lost | outage | whole run |
-| --: | --: | --: | --: |
-{times}
-
-```
-{ratios}
-```
-
-Round trips that follow one another: {outage} in the outage, {run} in the whole run. They are
-counted at the slowest line, in the program. The proxies' own log gives {outage_seen} and {run_seen}: it sees no
-contents, and counts every script that is sent a round trip or more after the one before.
-
-| part | round trips | by the proxies | {lines} |
-| --- | --: | --: | --: | --: | --: | --: |
-{trips}
-
-![Seconds of each phase](bench-line.svg)
-
-A round trip is a question to one or more hosts and the last answer. Opening the connections takes
-six more. The whole run ends with *release*: what is read for the report does not count.
-
-etcd and SSH are real. The Kublr agent, kubelet, API server and Docker are stand-ins.
-"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,6 +47,10 @@ class Round:
     seconds: Mapping[str, float]
     trips: Counter[str]
     seen: Mapping[str, int]
+
+
+Results = Mapping[tuple[int, float], Round]
+"""The median round of each entry of LINES."""
 
 
 async def restore(story: Story, round_trip_ms: int, loss: float) -> Round:
@@ -105,7 +82,7 @@ def log_of(story: Story) -> Path:
 
 async def measure(folder: Path) -> None:
     cluster = Cluster(Folders(folder, hosts(Folders.subnet)))
-    story = Story(cluster, KEYS)
+    story, load_before = Story(cluster, KEYS), load()
     try:
         await story.bring_up()
         known = cluster.ssh / "known_hosts"
@@ -115,53 +92,41 @@ async def measure(folder: Path) -> None:
     finally:
         await cluster.switch_off()
     results = {line: sorted((it[line] for it in rounds), key=lambda it: it.outage_s)[ROUNDS // 2] for line in LINES}
-    PAGE.write_text(page(results))
-    PAGE.with_suffix(".svg").write_text(picture(results))
-    print(page(results))
+    print(f"\n{describe_machine(load_before)}", times_table(results), parts_table(results), ratios(results), sep="\n\n")
 
 
-def picture(results: Mapping[tuple[int, float], Round]) -> str:
-    """Return the SVG for the fastest and the slowest line."""
-    groups = [
-        Group(
-            f"{line[0]} ms round trip",
-            [Bar(part, took_s, RED if part in OUTAGE else BLUE) for part, took_s in results[line].seconds.items()],
-        )
-        for line in (LINES[0], LINES[-1])
-    ]
-    return plot("Where the time goes", "Red phases are the outage. Each group has its own scale.", groups)
+def times_table(results: Results) -> str:
+    """Return one row per link."""
+    rows = ["| round trip | lost | outage | whole run |", "| --: | --: | --: | --: |"]
+    for (ms, loss), result in results.items():
+        rows.append(f"| {ms} ms | {loss:.0%} | {result.outage_s:.1f} s | {result.total_s:.1f} s |")
+    return "\n".join(rows)
 
 
-def page(results: Mapping[tuple[int, float], Round]) -> str:
-    """Return the whole page. The hold, with which phase stop begins, precedes the outage."""
-    times = [
-        f"| {ms} ms | {loss:.0%} | {it.outage_s:.1f} s | {it.total_s:.1f} s |" for (ms, loss), it in results.items()
-    ]
+def parts_table(results: Results) -> str:
+    """Return the round trips and the seconds of each part of the run, then the sums of the round trips."""
     trips, seen = results[LINES[-1]].trips, results[LINES[-1]].seen
-    parts = [
-        f"| {part} | {trips[part]} | {seen[part]} | "
-        + "".join(f"{it.seconds.get(part, 0):.1f} s | " for it in results.values()).strip()
-        for part in reversed(trips)
-    ]
+    links = " | ".join(f"{ms} ms{', lossy' if loss else ''}" for ms, loss in results)
+    rows = [f"| part | round trips | by the proxies | {links} |", "| --- |" + " --: |" * (2 + len(results))]
+    for part in reversed(trips):
+        times = " | ".join(f"{result.seconds.get(part, 0):.1f} s" for result in results.values())
+        rows.append(f"| {part} | {trips[part]} | {seen[part]} | {times} |")
+    return "\n".join([*rows, "", f"sequential round trips: {_sums(trips)}", f"by the proxies: {_sums(seen)}"])
+
+
+def _sums(trips: Mapping[str, int]) -> str:
+    in_outage = sum(trips[phase] for phase in OUTAGE) - 1  # phase stop begins with the hold, which precedes the outage
+    in_run = sum(number for part, number in trips.items() if part not in (BEFORE, AFTER))
+    return f"{in_outage} in the outage, {in_run} in the whole run"
+
+
+def ratios(results: Results) -> str:
+    """Compare the outages, one line each."""
     direct_s, slow_s, lossy_s, slowest_s = (results[line].outage_s for line in LINES)
-    ratios = (
-        f"ratio outage-at-150ms-vs-direct-and-1.6s: {slow_s / (direct_s + 1.6):.2f} (goal 1.0)",
-        f"ratio outage-at-600ms-vs-direct-and-6.5s: {slowest_s / (direct_s + 6.5):.2f} (goal 1.0)",
-        f"ratio outage-with-loss-vs-without: {lossy_s / slow_s:.2f} (goal 1.5)",
-    )
-    return _PAGE.format(
-        ratios="\n".join(ratios),
-        date=datetime.now(UTC).date(),
-        keys=KEYS,
-        load=os.getloadavg()[0],
-        times="\n".join(times),
-        outage=sum(trips[phase] for phase in OUTAGE) - 1,
-        run=sum(number for part, number in trips.items() if part not in (BEFORE, AFTER)),
-        outage_seen=sum(seen[phase] for phase in OUTAGE) - 1,
-        run_seen=sum(number for part, number in seen.items() if part not in (BEFORE, AFTER)),
-        rounds=ROUNDS,
-        lines=" | ".join(f"{ms} ms{', lossy' if loss else ''}" for ms, loss in LINES),
-        trips="\n".join(parts),
+    return (
+        f"ratio outage-at-150ms-vs-direct: {slow_s / direct_s:.2f}\n"
+        f"ratio outage-at-600ms-vs-direct: {slowest_s / direct_s:.2f}\n"
+        f"ratio outage-with-loss-vs-without: {lossy_s / slow_s:.2f}"
     )
 
 

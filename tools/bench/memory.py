@@ -20,10 +20,10 @@ import yaml
 from tests.integration.ssh.sshd import Sshd, login_name
 from tests.support.snapshots import make_snapshot
 from tools.bench.cluster import KEYS, SNAPSHOTS, VALUE_BYTES
+from tools.bench.machine import describe_machine, load
 
 HOSTS = ("master-1", "master-2", "master-3")
 SMALL_VALUE_BYTES, LARGE_VALUE_BYTES = 130, 39_000  # 20 MB, 4 GB
-GOAL_BYTES, GOAL_SPREAD = 150_000_000, 1.10
 SAMPLE_S = 0.01
 
 _INVENTORY = {
@@ -97,7 +97,7 @@ def spread(peaks: list[Peak]) -> float:
 
 def main() -> int:
     print("| snapshot | keys | anonymous memory, peak | took |\n| --: | --: | --: | --: |", flush=True)
-    peaks = []
+    peaks, load_before = [], load()
     for value_bytes in (SMALL_VALUE_BYTES, VALUE_BYTES, LARGE_VALUE_BYTES):
         snapshot = make_snapshot(SNAPSHOTS, keys=KEYS, value_bytes=value_bytes)
         with three_hosts() as inventory:
@@ -105,9 +105,7 @@ def main() -> int:
         peaks.append(peak)
         megabytes = f"{peak.snapshot_bytes / 1e6:,.0f} MB | {KEYS:,} | {peak.anonymous_bytes / 1e6:.1f} MB"
         print(f"| {megabytes} | {peak.took_s:.0f} s |", flush=True)
-    largest = max(peak.anonymous_bytes for peak in peaks)
-    print(f"\nratio memory: {largest / GOAL_BYTES:.2f} of 150 MB (goal 1.00)")
-    print(f"ratio memory-largest-vs-smallest: {spread(peaks):.2f} (goal {GOAL_SPREAD:.2f})")
+    print(f"\nratio memory-largest-vs-smallest: {spread(peaks):.2f}\n\n{describe_machine(load_before)}")
     return 0
 
 

@@ -1,9 +1,12 @@
 """`make bench-outage`: the outage of a restore, and of a plain stop and start, in one run.
 
-The restores: aided and manual by the product, aided by hand, and by Ansible. Three masters, a snapshot of 412 MB
-with 100,000 keys. The contenders take turns, each on the same data, ROUNDS times (3). LAB and LAB_SUBNET select the
-lab; it is removed at the end unless it was up before, and then keeps the bench's data. The page is written to
-docs/evidence/bench-outage.md.
+The restores: aided and manual by the product, aided by scripted steps, and aided by Ansible. Three masters, a snapshot
+of 412 MB with 100,000 keys. The contenders take turns, each on the same data, ROUNDS times (3). LAB and LAB_SUBNET
+select the lab; it is removed at the end unless it was up before, and then keeps the bench's data.
+
+The manual strategy restores before it stops anything. To a stop and start it adds the proof that everything is down,
+two renames with their barriers, and the proof of the result. It regains that time by stopping the leader last: a
+leader that stops with its followers often waits for a successor.
 """
 
 from __future__ import annotations
@@ -16,14 +19,15 @@ from tests.e2e.lab.commands import LabError
 from tests.e2e.lab.lab import Lab
 from tools.bench import ansible_setup
 from tools.bench.cluster import KEYS, Cluster, seed_cluster
-from tools.bench.contenders import Contender, aided, ansible, by_hand, manual, stop_start
-from tools.bench.figures import AIDED, ANSIBLE, BY_HAND, MANUAL, PAGE, STOP_START, Round, load, page, ratios, table
+from tools.bench.contenders import Contender, aided, ansible, manual, scripted_steps, stop_start
+from tools.bench.machine import describe_machine, load
 from tools.bench.observer import observing
+from tools.bench.outage_figures import AIDED, ANSIBLE, MANUAL, SCRIPTED, STOP_START, Round, ratios, table
 from tools.bench.turns import play_by_turns
 
 CONTENDERS: dict[str, Contender] = {
     AIDED: aided,
-    BY_HAND: by_hand,
+    SCRIPTED: scripted_steps,
     ANSIBLE: ansible,
     MANUAL: manual,
     STOP_START: stop_start,
@@ -54,12 +58,9 @@ def main() -> int:
     except LabError as error:
         print(f"error: {error}\nnext: make lab-down, then make bench-outage", file=sys.stderr)
         return 1
-    size = cluster.snapshot.stat().st_size
-    PAGE.parent.mkdir(parents=True, exist_ok=True)
-    PAGE.write_text(
-        page(played, snapshot_bytes=size, keys=KEYS, ansible=ansible_setup.version(), load_before=load_before)
-    )
-    print(f"{table(played)}\n\n{ratios(played)}")
+    print(describe_machine(load_before))
+    print(f"snapshot: {cluster.snapshot.stat().st_size:,} bytes, {KEYS:,} keys; {ansible_setup.version()}")
+    print(f"\n{table(played)}\n\n{ratios(played)}")
     if not was_up:
         lab.down()
     return 0

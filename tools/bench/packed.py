@@ -2,7 +2,8 @@
 
 A packed source is unpacked once, into a private file: that is compared with `gunzip` and `zstd -d`. A salvage runs on
 the data of a member that is down, with the product's own script: that is compared with `etcdctl snapshot save` of the
-same member while it serves. All write to the same disk. Writes docs/evidence/bench-packed.md.
+same member while it serves. The salvage copies the data, replays the WAL and hashes the result. All write to the same
+disk. The figures are medians of the wall clock.
 """
 
 from __future__ import annotations
@@ -15,69 +16,34 @@ import sys
 import tempfile
 import time
 from collections.abc import Callable
-from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
 
 from orchestrator.adapters.stores.packed import unpack
-from tests.e2e.lab.lab import REPOSITORY
 from tests.integration.templates.host import SHELLS, FakeHost
 from tests.integration.templates.salvage import MEMBER, salvage
 from tests.support import snapshots
 from tests.support.snapshots import Tools, make_snapshot
 from tools.bench.cluster import KEYS, SNAPSHOTS, VALUE_BYTES
-from tools.bench.figures import load, machine
+from tools.bench.machine import describe_machine, load
 
 ROUNDS = int(os.environ.get("ROUNDS", "5"))
-PAGE = REPOSITORY / "docs" / "evidence" / "bench-packed.md"
 PACKERS = {"gzip": ("gzip", "-1", "-c"), "zstd": ("zstd", "-q", "-c")}
 SAVE, SALVAGE = "etcdctl snapshot save", "salvage"
-_PAGE = """# Packed backups and salvage
-
-`make bench-packed` wrote this page on {date}.
-
-| | |
-| --- | --- |
-| machine | {machine} |
-| load average before the first round, after the last | {before}, {after} |
-| snapshot | {size:,} bytes, {keys:,} keys |
-| rounds | {rounds} of each, by turns; medians of the wall clock |
-
-| what | time |
-| --- | --: |
-{rows}
-
-```
-{ratios}
-```
-
-*Packed* is a source such as `--snapshot backup.db.gz`: the file is unpacked once and then read like
-any other. *Salvage* is what runs on the host: copy the data of a member that is down, replay its
-log, hash the result.
-"""
 
 
 def main() -> int:
     snapshot, before = make_snapshot(SNAPSHOTS, keys=KEYS, value_bytes=VALUE_BYTES), load()
     with tempfile.TemporaryDirectory(dir=SNAPSHOTS) as folder:
         found = _packed(snapshot, Path(folder)) | _salvaged(snapshot, Path(folder))
-    goals = [(f"packed with {name}", f"{name} -d", 1.1) for name in PACKERS] + [(SALVAGE, SAVE, 2.0)]
-    ratios = [
-        f"ratio {ours} / {theirs}: {found[ours] / found[theirs]:.2f} (goal {goal})" for ours, theirs, goal in goals
-    ]
-    page = _PAGE.format(
-        date=datetime.now(UTC).strftime("%Y-%m-%d %H:%M UTC"),
-        machine=machine(),
-        before=before,
-        after=load(),
-        size=snapshot.stat().st_size,
-        keys=KEYS,
-        rounds=ROUNDS,
-        rows="\n".join(f"| {name} | {took_s:.1f} s |" for name, took_s in found.items()),
-        ratios="\n".join(ratios),
-    )
-    PAGE.write_text(page)
-    print(page)
+    print(describe_machine(before))
+    print(f"snapshot: {snapshot.stat().st_size:,} bytes, {KEYS:,} keys; medians of {ROUNDS} rounds")
+    print("\n| what | time |\n| --- | --: |")
+    for name, took_s in found.items():
+        print(f"| {name} | {took_s:.1f} s |")
+    print()
+    for ours, theirs in (*((f"packed with {name}", f"{name} -d") for name in PACKERS), (SALVAGE, SAVE)):
+        print(f"ratio {ours} / {theirs}: {found[ours] / found[theirs]:.2f}")
     return 0
 
 

@@ -1,8 +1,8 @@
 """`make bench-real`: the outage of a restore of real Kubernetes, seen from outside, in one run on one cluster.
 
-The contenders: the product, the best known order by hand, the same by Ansible, and the order of a peer's script. They
-take turns, each on a cluster that has moved on since the same backup. A cluster that was up before stays up, with the
-bench's data. The figures and a picture of the product's median round are written to docs/evidence/real.md.
+The contenders: the product, scripted steps in the best known order, the same steps by Ansible, and the order of a
+peer's script. They take turns, each on a cluster that has moved on since the same backup. A round fails unless every
+API server then shows exactly the backup's objects. A cluster that was up before stays up, with the bench's data.
 
     LAYOUT    kubeadm or hybrid; the peer knows only the first
     ROUNDS    of each contender (3)
@@ -10,7 +10,7 @@ bench's data. The figures and a picture of the product's median round are writte
     SIZE_MB   of the backup (20)
     DELAY_MS  added to each round trip of SSH, for every contender (0)
     LOSS      the percentage of segments that are lost on that line (0)
-    AGAINST   some of: by-hand ansible host-by-host frozen frozen-early. The last two are the product with one master
+    AGAINST   some of: scripted ansible host-by-host frozen frozen-early. The last two are the product with one master
               frozen for a minute, from phase start or from phase stop
 """
 
@@ -37,17 +37,17 @@ from tests.e2e.real.images import LAB_FILES
 from tests.e2e.real.onlookers import probe
 from tests.e2e.real.scene import Scene
 from tools.bench import ansible_setup
-from tools.bench.figures import load
+from tools.bench.machine import describe_machine, load
 from tools.bench.real_contenders import (
     Bench,
     Contender,
     ansible,
-    by_hand,
     force_and_one_host_after_the_other,
     product,
     product_with_frozen_master,
+    scripted_steps,
 )
-from tools.bench.real_page import ANSIBLE, BY_HAND, FROZEN, FROZEN_EARLY, OURS, PEER, SHORT, Round, ratios, table, write
+from tools.bench.real_figures import ANSIBLE, FROZEN, FROZEN_EARLY, OURS, PEER, SCRIPTED, SHORT, Round, ratios, table
 from tools.bench.slow_line import SlowLine, in_background
 from tools.bench.turns import play_by_turns
 
@@ -56,13 +56,13 @@ OBJECT_BYTES = 500_000
 PROXY_PORT = 2224
 CONTENDERS: dict[str, Contender] = {
     OURS: product,
-    BY_HAND: by_hand,
+    SCRIPTED: scripted_steps,
     ANSIBLE: ansible,
     PEER: force_and_one_host_after_the_other,
     FROZEN: partial(product_with_frozen_master, " start: "),
     FROZEN_EARLY: partial(product_with_frozen_master, " stop.pods "),
 }
-LAYOUTS = {"kubeadm": "by-hand ansible host-by-host", "hybrid": "by-hand ansible"}
+LAYOUTS = {"kubeadm": "scripted ansible host-by-host", "hybrid": "scripted ansible"}
 """What runs against the product, unless AGAINST says it."""
 
 
@@ -155,11 +155,12 @@ def main() -> int:
     except LabError as error:
         print(f"error: {error}\nnext: make real-down, then make bench-real", file=sys.stderr)
         return 1
-    case = f"{real.layout.name}, {len(real.hosts.masters)} masters, {size_mb} MB"
-    case += "" if {FROZEN, FROZEN_EARLY}.isdisjoint(against) else ", one frozen"
-    case += (f", {delay_ms} ms" + (f", {loss} percent lost" if loss else "")) if delay_ms else ""
-    write(played, case, real=real, snapshot_bytes=size, load_before=load_before)
-    print(f"{table(played)}\n\n{ratios(played)}")
+    versions = f"Kubernetes {real.versions.kubernetes}, etcd {real.versions.etcd}"
+    print(describe_machine(load_before))
+    print(f"cluster: {real.layout.name}, {len(real.hosts.masters)} masters, {versions}; snapshot: {size:,} bytes")
+    if delay_ms:
+        print(f"link: {delay_ms} ms added to each round trip, {loss} % of segments lost")
+    print(f"\n{table(played)}\n\n{ratios(played)}")
     if not was_up:
         real.down()
     return 0

@@ -1,4 +1,4 @@
-"""Contenders for a restore of real Kubernetes: the product, the best known order by hand, and a peer's order.
+"""Contenders for a restore of real Kubernetes: the product, scripted steps, Ansible, and a peer's order.
 
 Each begins with the snapshot known on the laptop. What can be done while the cluster still serves is done before.
 """
@@ -96,11 +96,12 @@ def product_with_frozen_master(words: str, bench: Bench) -> Claimed:
     return Claimed()
 
 
-def by_hand(bench: Bench) -> Claimed:
+def scripted_steps(bench: Bench) -> Claimed:
     """Run every step on all masters at once, and the next when all have done it; stop etcd's leader last, and start
     etcd one by one.
 
-    It is the best that a person with a root shell open on each master can do, who needs no time to read or type.
+    The connections are open beforehand. Unlike the product, the script claims nothing, takes no safety snapshot, holds
+    nothing down, proves nothing and cannot be resumed.
     """
     real, todo = bench.scene.real, steps(bench.scene)
     leader, masters = real.leader(), [master.name for master in real.hosts.masters]

@@ -1,4 +1,4 @@
-"""The steps of a restore of real Kubernetes in the best known order, as shell scripts: by hand and by Ansible.
+"""The steps of a restore of real Kubernetes in the best known order, as shell scripts for SSH and for Ansible.
 
 Each runs on all masters at once, and the next when all have done it; but etcd's leader stops last, and etcd starts on
 one master after the other.

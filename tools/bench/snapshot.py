@@ -2,8 +2,9 @@
 
 Each is its own process, measured from start to end, by turns. What is compared is processor time, because wall time
 depends on what else the machine does. *Figures* is `inspect` without the Kubernetes contents: what `status` prints,
-plus the sha256 and the HashKV, which `status` does not check; *without sha256* does not check it either. Writes
-docs/evidence/bench-snapshot.md.
+plus the sha256 and the HashKV, which `status` does not check; *without sha256* does not check it either.
+
+`sha256sum` does not use the CPU's SHA-256 instructions on every machine; `orchestrator` does.
 """
 
 from __future__ import annotations
@@ -16,19 +17,15 @@ import threading
 import time
 from collections.abc import Callable
 from dataclasses import dataclass
-from datetime import UTC, datetime
 from pathlib import Path
 
-from tests.e2e.lab.lab import REPOSITORY
 from tests.support.snapshots import ETCDUTL, make_snapshot
 from tools.bench.cluster import KEYS, SNAPSHOTS, VALUE_BYTES
-from tools.bench.figures import INSTALLED, load, machine
+from tools.bench.machine import INSTALLED, describe_machine, load
 from tools.bench.memory import SAMPLE_S, SMALL_VALUE_BYTES, anonymous_bytes
 
 ROUNDS = int(os.environ.get("ROUNDS", "5"))
-PAGE = REPOSITORY / "docs" / "evidence" / "bench-snapshot.md"
 FILES = ((KEYS, VALUE_BYTES), (1_000_000, SMALL_VALUE_BYTES))
-GOAL_BYTES = 200_000_000
 
 _FIGURES = """
 import sys
@@ -67,30 +64,12 @@ CONTENDERS: dict[str, Callable[[Path], list[str]]] = {
     "snapshot get": ours("get", "configmaps/object-0000001", "-n", "namespace-1", "-o", "raw"),
 }
 STATUS, SHA256SUM = "etcdutl snapshot status", "sha256sum"
-GOALS = (
-    ("figures without sha256", STATUS, 1.3),
-    ("figures", STATUS, 1.3),
-    ("snapshot inspect", STATUS, 2.5),
-    ("snapshot verify", SHA256SUM, 2.0),
+RATIOS = (
+    ("figures without sha256", STATUS),
+    ("figures", STATUS),
+    ("snapshot inspect", STATUS),
+    ("snapshot verify", SHA256SUM),
 )
-
-_PAGE = """# How fast a snapshot is read
-
-`make bench-snapshot` wrote this page on {date}.
-
-| | |
-| --- | --- |
-| machine | {machine} |
-| load average before the first round, after the last | {before}, {after} |
-| rounds | {rounds} of each, by turns; medians |
-
-{tables}
-
-Compare the processor times: the wall clock depends on what else the machine does. *Figures* is
-`snapshot inspect` without the Kubernetes objects. It checks the sha256 and computes the HashKV, and
-`etcdutl snapshot status` does neither. `sha256sum` does not use the processor's instructions for
-SHA-256 on every machine; `orchestrator` does.
-"""
 
 
 def took(argv: list[str]) -> Took:
@@ -134,34 +113,23 @@ def by_turns(path: Path) -> dict[str, Took]:
 
 
 def table(path: Path, keys: int, found: dict[str, Took]) -> str:
-    """Return the figures for one file: a table, and the ratios with their goals."""
+    """Return the figures for one file: a table, and the ratios."""
     lines = [f"{path.stat().st_size / 1e6:,.0f} MB, {keys:,} keys:", ""]
     lines += ["| program | processor | wall | memory, peak |", "| --- | --: | --: | --: |"]
     for name, it in found.items():
         lines.append(f"| {name} | {it.cpu_s:.2f} s | {it.wall_s:.2f} s | {it.anonymous_bytes / 1e6:.0f} MB |")
-    lines += ["", "```"]
-    for name, other, goal in GOALS:
-        lines.append(f"ratio {name} / {other}: {found[name].cpu_s / found[other].cpu_s:.2f} (goal {goal})")
-    peak = max(it.anonymous_bytes for it in found.values())
-    return "\n".join([*lines, f"ratio memory: {peak / GOAL_BYTES:.2f} of 200 MB (goal 1.00)", "```"])
+    lines.append("")
+    for name, other in RATIOS:
+        lines.append(f"ratio {name} / {other}: {found[name].cpu_s / found[other].cpu_s:.2f}")
+    return "\n".join(lines)
 
 
 def main() -> int:
-    before, tables = load(), []
+    load_before = load()
     for keys, value_bytes in FILES:
         path = make_snapshot(SNAPSHOTS, keys=keys, value_bytes=value_bytes)
-        tables.append(table(path, keys, by_turns(path)))
-        print(tables[-1], flush=True)
-    PAGE.write_text(
-        _PAGE.format(
-            date=datetime.now(UTC).strftime("%Y-%m-%d %H:%M UTC"),
-            machine=machine(),
-            before=before,
-            after=load(),
-            rounds=ROUNDS,
-            tables="\n\n".join(tables),
-        )
-    )
+        print(f"{table(path, keys, by_turns(path))}\n", flush=True)
+    print(f"{describe_machine(load_before)}\nmedians of {ROUNDS} rounds")
     return 0
 
 

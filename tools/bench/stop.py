@@ -1,7 +1,11 @@
 """`make bench-stop`: how long three real members take to end when no client is left, by order and by signal.
 
 Each round starts a cluster on loopback with etcd's default timeouts, writes a key and ends the members. Then it starts
-them again on their data, as `abort` would, and reads the key. Writes docs/evidence/bench-stop.md.
+them again on their data, as `abort` would, and reads the key.
+
+A leader that is asked to stop hands over to a member that it is connected to. If that member stops too, the leader may
+wait 5 s and two election timeouts, so a restore stops the leader last. SIGKILL would save another second, but `abort`
+needs the old data, and etcd closes its files only after SIGTERM.
 """
 
 from __future__ import annotations
@@ -14,44 +18,20 @@ import tempfile
 import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
-from datetime import UTC, datetime
 from pathlib import Path
 from statistics import median
 
-from tests.e2e.lab.lab import REPOSITORY
 from tests.support import snapshots
 from tests.support.snapshots import Member, Tools
-from tools.bench.figures import machine
+from tools.bench.machine import describe_machine, load
 
 ROUNDS = int(os.environ.get("ROUNDS", "5"))
-PAGE = REPOSITORY / "docs" / "evidence" / "bench-stop.md"
 VERSIONS = ("3.5.16", "3.6.16")
 DEFAULTS = ("--heartbeat-interval=100", "--election-timeout=1000", "--unsafe-no-fsync=false")
 KEY = "/registry/last"
 
 Processes = Sequence[subprocess.Popen[bytes]]
 """The members of one cluster, the leader last."""
-
-_PAGE = """# How fast etcd ends
-
-`make bench-stop` wrote this page on {date}.
-Machine: {machine}.
-
-Three members on loopback, with etcd's default timeouts and without a client. The figures are
-seconds until the last one has ended, of {rounds} rounds. After each round the members started again on
-their data and had the last write.
-
-{table}
-
-```
-{ratios}
-```
-
-A leader that is told to stop hands over to a member that it is connected to. If that member stops
-too, the leader may wait 5 s and two election timeouts. So a restore stops the leader last. SIGKILL
-would save another second, but `abort` needs the old data, and etcd closes it only after SIGTERM.
-A restore sends SIGKILL to an etcd that has not ended after a minute.
-"""
 
 
 def end(processes: Processes, by: signal.Signals = signal.SIGTERM) -> None:
@@ -117,16 +97,15 @@ def took_s(tools: Tools, before: Way | None, way: Way) -> float:
 
 def main() -> int:
     rows, ratios = ["| etcd | how | median | longest |", "| --- | --- | --: | --: |"], []
+    load_before = load()
     for version in VERSIONS:
         tools = snapshots.tools_of(version)
         rounds = [{name: took_s(tools, *way) for name, way in WAYS.items()} for _ in range(ROUNDS)]
         times = {name: [it[name] for it in rounds] for name in WAYS}
         rows += [f"| {version} | {name} | {median(its):.2f} | {max(its):.2f} |" for name, its in times.items()]
         ratios.append(f"ratio leader-last-vs-at-once-{version}: {sum(times[LEADER_LAST]) / sum(times[AT_ONCE]):.2f}")
-    table, lines = "\n".join(rows), "\n".join(ratios)
-    date = f"{datetime.now(UTC):%Y-%m-%d}"
-    PAGE.write_text(_PAGE.format(date=date, machine=machine(), rounds=ROUNDS, table=table, ratios=lines))
-    print(f"{table}\n\n{lines}")
+    print(describe_machine(load_before), f"seconds until the last member has exited, in {ROUNDS} rounds", sep="\n")
+    print("", *rows, "", *ratios, sep="\n")
     return 0
 
 

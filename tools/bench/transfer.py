@@ -4,7 +4,17 @@ The link is slow, fast, or unshaped. The lab's five hosts are otherwise idle, an
 is the file's (1,000,000,000 bytes). At 50 Mbit/s all contenders except ours with its fan-out send a slice, and are
 scaled. What would not end within MINUTES (25) from the start is done with a slice too, or left out: second rounds
 first, then those of the slowest. LAB and LAB_SUBNET select the lab; it is removed at the end unless it was up
-before, and then is reset. Table and plot are written to docs/evidence/bench-transfer.md and .svg.
+before, and then is reset.
+
+The contenders do different amounts of work, and only the product continues after a cut:
+
+- orchestrator compresses, flushes and hashes. It knows the file's sha256 beforehand, as a restore does. With *no
+  fan-out*, the masters cannot reach each other, so the laptop streams to each of them.
+- scp runs one process per host, all at once. It does not compress, flush or hash.
+- Ansible's `copy` runs one fork per host, with pipelining. It uses `ssh -C` and compares SHA-1, without a flush.
+- pyinfra's `files.put` uses paramiko's SFTP on all hosts at once. It compares sizes, without a flush.
+
+After each round, outside the measured time, the bench compares the sha256 on every host.
 """
 
 from __future__ import annotations
@@ -21,7 +31,7 @@ from tests.e2e.lab.commands import LabError, each, run
 from tests.e2e.lab.hosts import HOSTS
 from tests.e2e.lab.lab import Lab
 from tools.bench import ansible_setup, transfer_ours, transfer_peers
-from tools.bench.figures import load
+from tools.bench.machine import describe_machine, load
 from tools.bench.transfer_figures import (
     ALONE,
     ANSIBLE,
@@ -33,6 +43,7 @@ from tools.bench.transfer_figures import (
     SCP,
     Results,
     Round,
+    own_table,
     ratios,
     table,
 )
@@ -49,7 +60,6 @@ from tools.bench.transfer_link import (
     shaped,
 )
 from tools.bench.transfer_ours import PLACE, STATE, Child, in_child
-from tools.bench.transfer_page import PAGE, PICTURE, Circumstances, page, picture
 
 Contender = Callable[[Lab, Sequence[str], Sample], Child | None]
 CONTENDERS: dict[str, Contender] = {
@@ -163,8 +173,8 @@ def prepare_host(lab: Lab, host: str) -> None:
     lab.exec(host, ["sh", "-euc", f"mkdir -p {STATE}; mountpoint -q {STATE} || mount -t tmpfs state {STATE}"])
 
 
-def measure(lab: Lab, minutes: float) -> tuple[Results, Circumstances]:
-    """Run the whole bench on a lab that is up."""
+def measure(lab: Lab, minutes: float) -> tuple[Results, str]:
+    """Run the whole bench on a lab that is up. Return the results, and a description of the setup."""
     ends_s = time.monotonic() + 60 * minutes
     whole, part = samples(int(os.environ.get("SIZE", "1_000_000_000")))
     ansible_setup.install(lab, HOSTS)
@@ -184,10 +194,16 @@ def measure(lab: Lab, minutes: float) -> tuple[Results, Circumstances]:
             with shaped(lab, link):
                 reached[link] = reached_bits_s(lab, HOSTS[0].name, 3)
                 bench.rounds(link, contenders)
-    around = Circumstances(
-        whole.size_bytes, part.size_bytes, packers, reached, transfer_peers.versions(), load_before
-    )  # fmt: skip
-    return Results(bench.played, copy_bytes, cut), around
+    compression = ", ".join(f"{ratio:.1f} by {packer}" for packer, ratio in packers.items())
+    rates = ", ".join(f"{bits_s / 1e6:,.0f} Mbit/s ({link.title})" for link, bits_s in reached.items())
+    setup = (
+        describe_machine(load_before),
+        f"file: {whole.size_bytes:,} bytes; slice: {part.size_bytes:,}; one compressed copy: {copy_bytes:,}",
+        f"compression ratio: {compression}",
+        f"a plain stream reaches: {rates}",
+        f"versions: {', '.join(transfer_peers.versions().values())}",
+    )
+    return Results(bench.played, copy_bytes, cut), "\n".join(setup)
 
 
 def main() -> int:
@@ -197,14 +213,11 @@ def main() -> int:
     try:
         require_programs()
         lab.up()
-        results, around = measure(lab, float(os.environ.get("MINUTES", "25")))
+        results, setup = measure(lab, float(os.environ.get("MINUTES", "25")))
     except LabError as error:
         print(f"error: {error}\nnext: make lab-down, then make bench-transfer", file=sys.stderr)
         return 1
-    PAGE.parent.mkdir(parents=True, exist_ok=True)
-    PAGE.write_text(page(results, around))
-    PICTURE.write_text(picture(results))
-    print(f"{table(results)}\n\n{ratios(results)}")
+    print(setup, table(results), own_table(results), ratios(results), sep="\n\n")
     if was_up:
         lab.reset()
     else:

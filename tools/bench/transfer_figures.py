@@ -1,4 +1,16 @@
-"""The figures of `make bench-transfer`: one round, the ratios, the table."""
+"""The figures of `make bench-transfer`: one round, the ratios and the tables.
+
+time                 from the start of the contender's process to its exit; ours from the first connection, because
+                     a restore's process is already running by then, and has probed the links between masters
+bytes over the link  what this machine sent, counted by the interface (a large segment's headers count once)
+in copies            those bytes divided by one compressed copy
+of the limit         the time divided by what one compressed copy needs at the link's rate, which counts whole
+                     frames: TCP leaves 95.6 % of it to the data
+scaled               a slice was sent, and its time and bytes are multiplied, including the setup time
+cut at 50 %          the kernel reset every connection of the laptop when half of the bytes were sent;
+                     `resent-after-cut` is the share of bytes that this added
+lag                  how late a task of the event loop woke up; among the hosts, it also waits for their CPU use
+"""
 
 from __future__ import annotations
 
@@ -17,7 +29,6 @@ APART = "orchestrator, on a processor of its own"
 """Like a laptop that is not a host as well: only its event loop is measured."""
 OTHERS = (SCP, ANSIBLE, PYINFRA)
 MASTERS = (3, 5)
-GOAL_LIMIT, GOAL_BYTES, GOAL_FASTEST, GOAL_RESENT, GOAL_LAG_S = 1.10, 1.05, 1.00, 0.05, 0.2
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,29 +90,29 @@ class Results:
 
 
 def ratios(results: Results) -> str:
-    """Return a line for each figure that has a goal."""
+    """Compare ours with the link's limit and with the fastest other tool, one line each."""
     return "\n".join(_lines(results))
 
 
 def _lines(results: Results) -> Iterator[str]:
     for masters in MASTERS:
         took, least = results.took_s(OURS, SLOW, masters), SLOW.least_s(results.copy_bytes)
-        yield _line(f"limit-{masters}-masters-{SLOW.name}", _ratio(took, least), GOAL_LIMIT)
+        yield _line(f"limit-{masters}-masters-{SLOW.name}", _ratio(took, least))
     for masters in MASTERS:
         sent = results.sent_bytes(OURS, SLOW, masters)
-        yield _line(f"bytes-{masters}-masters-{SLOW.name}", _ratio(sent, results.copy_bytes), GOAL_BYTES)
+        yield _line(f"bytes-{masters}-masters-{SLOW.name}", _ratio(sent, results.copy_bytes))
     for link in (FAST, OPEN):
         for masters in MASTERS:
             ratio = _ratio(results.took_s(OURS, link, masters), results.fastest_other_s(link, masters))
-            yield _line(f"fastest-other-{masters}-masters-{link.name}", ratio, GOAL_FASTEST)
-    yield _line("resent-after-cut", results.resent(), GOAL_RESENT)
+            yield _line(f"fastest-other-{masters}-masters-{link.name}", ratio)
+    yield _line("resent-after-cut", results.resent())
     for name, contender in (("event-loop-lag-ms", APART), ("event-loop-lag-ms-among-the-hosts", OURS)):
-        yield _line(name, results.lag_ms(contender), GOAL_LAG_S * 1000, digits=0)
+        yield _line(name, results.lag_ms(contender), digits=0)
 
 
-def _line(name: str, figure: float | None, goal: float, *, digits: int = 2) -> str:
+def _line(name: str, figure: float | None, *, digits: int = 2) -> str:
     said = "not measured" if figure is None else f"{figure:.{digits}f}"
-    return f"ratio {name}: {said} (goal {goal:.{digits}f})"
+    return f"ratio {name}: {said}"
 
 
 def _ratio(figure: float | None, other: float | None) -> float | None:

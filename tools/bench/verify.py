@@ -23,11 +23,10 @@ from orchestrator.app.fleet_cluster import do_task
 from tests.support.fleets import make_fleet
 from tests.support.snapshots import BINARIES, make_snapshot
 from tools.bench.cluster import SNAPSHOTS
-from tools.bench.figures import INSTALLED
+from tools.bench.machine import INSTALLED, describe_machine, load
 
 CLUSTERS, KEYS, VALUE_BYTES = 60, 10_000, 1000
 ROUNDS = int(os.environ.get("ROUNDS", "3"))
-GOAL = 1.15
 
 
 class Spent(NamedTuple):
@@ -65,20 +64,20 @@ def _of_children_s() -> float:
 
 def main() -> int:
     snapshot = make_snapshot(SNAPSHOTS, keys=KEYS, value_bytes=VALUE_BYTES)
-    processors = os.cpu_count() or 1
+    processors, load_before = os.cpu_count() or 1, load()
     with tempfile.TemporaryDirectory(dir=SNAPSHOTS) as folder:
         file = make_fleet(Path(folder), (f"cluster-{number}" for number in range(CLUSTERS)), snapshot)
         fleet(file)  # compiles the program, as its installation does
         rounds = [(one_by_one(file), fleet(file)) for _ in range(ROUNDS)]  # by turns: the machine may be busy
         rehearsed = fleet(file, "rehearse", "--etcd", str(BINARIES))
     alone, together = map(middle, zip(*rounds, strict=True))
+    print(describe_machine(load_before))
     print(f"{CLUSTERS} backups of {snapshot.stat().st_size / 1e6:.0f} MB; medians of {ROUNDS} rounds")
     print(f"one after the other: {alone.clock_s:.1f} s, {alone.processor_s:.1f} s of a processor")
     print(f"fleet verify: {together.clock_s:.1f} s, {together.processor_s:.1f} s of {processors} processors")
     print(f"fleet rehearse, one round: {rehearsed.clock_s:.1f} s, {rehearsed.processor_s:.1f} s of processors")
-    print(f"\nratio fleet-verify: {together.clock_s * processors / alone.clock_s:.2f} (goal {GOAL})")
-    print(f"ratio fleet-verify-processor: {together.processor_s / alone.processor_s:.2f} (goal {GOAL})")
-    print(f"load average {os.getloadavg()[0]:.1f}")
+    print(f"\nratio fleet-verify: {together.clock_s * processors / alone.clock_s:.2f}")
+    print(f"ratio fleet-verify-processor: {together.processor_s / alone.processor_s:.2f}")
     return 0
 
 

@@ -1,11 +1,10 @@
-"""The parts of `make bench-transfer` that need no lab: its file, its figures, its page and plot."""
+"""The parts of `make bench-transfer` that need no lab: its file, its time budget and its figures."""
 
 from __future__ import annotations
 
 import time
 import zlib
 from pathlib import Path
-from xml.etree import ElementTree
 
 from tests.e2e.lab.lab import Lab
 from tools.bench.transfer import Bench
@@ -13,7 +12,6 @@ from tools.bench.transfer_figures import ALONE, ANSIBLE, APART, OURS, PYINFRA, S
 from tools.bench.transfer_file import SCALE, Sample, content
 from tools.bench.transfer_link import FAST, OPEN, SLOW, Link
 from tools.bench.transfer_ours import Child, Figures
-from tools.bench.transfer_page import Circumstances, page, picture
 
 COPY = 200_000_000
 
@@ -61,19 +59,19 @@ def test_slow_rounds_use_slice_or_are_left_out() -> None:
     assert bench.scale_of(PYINFRA, OPEN, 3) == 0
 
 
-def test_every_figure_with_a_goal_has_its_line() -> None:
+def test_ratios_compare_with_the_limit_and_the_fastest_other_tool() -> None:
     assert ratios(FULL).splitlines() == [
-        "ratio limit-3-masters-50mbit: 1.05 (goal 1.10)",
-        "ratio limit-5-masters-50mbit: 2.10 (goal 1.10)",
-        "ratio bytes-3-masters-50mbit: 1.02 (goal 1.05)",
-        "ratio bytes-5-masters-50mbit: 1.02 (goal 1.05)",
-        "ratio fastest-other-3-masters-1gbit: 0.50 (goal 1.00)",
-        "ratio fastest-other-5-masters-1gbit: 0.50 (goal 1.00)",
-        "ratio fastest-other-3-masters-unshaped: 1.20 (goal 1.00)",
-        "ratio fastest-other-5-masters-unshaped: 1.20 (goal 1.00)",
-        "ratio resent-after-cut: 0.03 (goal 0.05)",
-        "ratio event-loop-lag-ms: 12 (goal 200)",
-        "ratio event-loop-lag-ms-among-the-hosts: 34 (goal 200)",
+        "ratio limit-3-masters-50mbit: 1.05",
+        "ratio limit-5-masters-50mbit: 2.10",
+        "ratio bytes-3-masters-50mbit: 1.02",
+        "ratio bytes-5-masters-50mbit: 1.02",
+        "ratio fastest-other-3-masters-1gbit: 0.50",
+        "ratio fastest-other-5-masters-1gbit: 0.50",
+        "ratio fastest-other-3-masters-unshaped: 1.20",
+        "ratio fastest-other-5-masters-unshaped: 1.20",
+        "ratio resent-after-cut: 0.03",
+        "ratio event-loop-lag-ms: 12",
+        "ratio event-loop-lag-ms-among-the-hosts: 34",
     ]
 
 
@@ -88,14 +86,3 @@ def test_scaled_row_is_marked() -> None:
     assert "scaled x10" in rows[SCP]
     assert "scaled" not in rows[OURS]
     assert "| 1.05 |" in rows[OURS]
-
-
-def test_page_and_plot_show_all_results() -> None:
-    around = Circumstances(10**9, 10**8, {"zstd -3": 5.0}, {SLOW: 48e6}, {"scp": "OpenSSH_9.2p1"}, "0.1")
-    text = page(FULL, around)
-    assert table(FULL) in text
-    assert ratios(FULL) in text
-    assert "50 Mbit/s 1, 1 Gbit/s 1 or 2, unshaped 1" in text
-    drawn = ElementTree.fromstring(picture(FULL))
-    bars = drawn.findall("{http://www.w3.org/2000/svg}rect")
-    assert len(bars) == 2 * 10  # FULL has ten pairs of a contender and a link, each with three masters and with five

@@ -1,0 +1,24 @@
+"""The machine on which a benchmark runs."""
+
+from __future__ import annotations
+
+import os
+import platform
+from pathlib import Path
+
+INSTALLED = {name: value for name, value in os.environ.items() if name != "PYTHONDONTWRITEBYTECODE"}
+"""The environment of an installed program, which has its bytecode: else Python compiles every module at each start."""
+
+
+def load() -> str:
+    return f"{os.getloadavg()[0]:.1f}"
+
+
+def describe_machine(load_before: str) -> str:
+    """Return the hardware and the load average, which shows whether other work disturbed the benchmark."""
+    memory = next(line for line in Path("/proc/meminfo").read_text().splitlines() if line.startswith("MemTotal"))
+    gib = int(memory.split()[1]) / 2**20
+    return (
+        f"machine: {os.cpu_count()} CPUs ({platform.machine()}), {gib:.0f} GiB, Linux {platform.release()}; "
+        f"load average {load_before} before, {load()} after"
+    )
