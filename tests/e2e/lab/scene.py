@@ -4,12 +4,11 @@ from __future__ import annotations
 
 import contextlib
 import json
-import time
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from tests.e2e.lab import fault_table, truth
+from tests.e2e.lab import truth
 from tests.e2e.lab.commands import wait
 from tests.e2e.lab.hosts import DATA, MASTERS
 from tests.e2e.lab.lab import Lab
@@ -35,7 +34,6 @@ class Scene:
     before: dict[str, str] = field(default_factory=dict)
     hosts_files: dict[str, str] = field(default_factory=dict)
     old_id: str = ""
-    began_s: float = field(default_factory=time.monotonic)
 
     def moves_on(self) -> None:
         """Write more data to the cluster after its backup."""
@@ -74,22 +72,17 @@ class Scene:
         truth.fall_silent(self.lab)
         return (laptop or self.other).run("resume", "--confirm", "lab", "-i", self.inventory, *arguments)
 
-    def ends_restored(self, without: tuple[str, ...] = ()) -> str:
-        """Assert that the restore is complete and that `finish` deletes all but evidence; return the proof as text."""
+    def ends_restored(self, without: tuple[str, ...] = ()) -> None:
+        """Assert that the restore is complete and that `finish` deletes all but evidence."""
         masters = [master for master in MASTERS if master.name not in without]
         shown = {self.lab.hashkv(master.name, self.backup.revision) for master in masters}
         assert {answer.hash for answer in shown} == {self.backup.hash}
         assert len({(answer.compact_revision, answer.cluster_id) for answer in shown}) == 1
         assert truth.holds(self.lab, KNOWN) == self.known, "what was written after the backup was declared lost"
         assert truth.leftovers(self.lab, without) == []
-        taken_s = time.monotonic() - self.began_s
         if not without:
             assert truth.hosts_files(self.lab) == self.hosts_files
             self.finishes()
-        return (
-            f"HashKV {self.backup.hash} at revision {self.backup.revision} on {len(masters)} members, "
-            f"{len(self.known)} keys, {taken_s:.0f} s"
-        )
 
     def finishes(self) -> None:
         """Run `finish`; assert that only evidence and the safety snapshot stay, and nothing else that could start."""
@@ -99,22 +92,17 @@ class Scene:
         assert finished.code == 0, finished
         assert truth.remains(self.lab) == []
 
-    def ends_as_before(self) -> str:
-        """Assert that every member runs on its old data again; return the proof as text."""
+    def ends_as_before(self) -> None:
+        """Assert that every member runs on its old data again."""
         assert truth.holds(self.lab, KNOWN) == self.before
         (shown,) = truth.hashes(self.lab)
         assert shown.cluster_id == self.old_id
         assert truth.leftovers(self.lab) == []
         assert truth.hosts_files(self.lab) == self.hosts_files
-        taken_s = time.monotonic() - self.began_s
         rolled_back = [path for path in truth.remains(self.lab) if ".kr-" in path]
         if rolled_back:  # the restored data stays until `finish`
             self.finishes()
         assert truth.remains(self.lab) == []
-        return (
-            f"HashKV {shown.hash} at revision {shown.revision} on 3 members, cluster id {shown.cluster_id} as before, "
-            f"all {len(self.before)} keys, {taken_s:.0f} s"
-        )
 
     def is_down(self, host: str) -> None:
         """Assert that nothing that was stopped runs on that master."""
@@ -134,21 +122,10 @@ class Scene:
         self.lab.exec(host, ["sh", "-c", line])
 
 
-@contextlib.contextmanager
-def case(name: str) -> Iterator[None]:
-    """Record a row of the table also if the case fails."""
-    try:
-        yield
-    except BaseException as error:
-        last = str(error).splitlines()[0:1]
-        fault_table.record(name, f"{type(error).__name__}: {''.join(last)[:120]}".replace("|", "/"), "", passed=False)
-        raise
-
-
-def told(ended: Ended) -> str:
-    """Format an exit code and the error, for the table."""
-    text = ended.error if "error: " in ended.err else ""
-    return f"exit {ended.code}" + (f" ({text.replace('|', '/')[:90]})" if text else "")
+def assert_at_most_one_error(ended: Ended) -> None:
+    """Assert that a command that reports an error does so in exactly one `error:` line."""
+    if "error: " in ended.err:
+        assert ended.error, ended
 
 
 def proof_of(ended: Ended) -> dict[str, str]:

@@ -12,9 +12,8 @@ from collections.abc import Iterator
 import pytest
 
 from tests.e2e.lab.commands import wait
-from tests.e2e.lab.fault_table import record
 from tests.e2e.lab.hosts import MASTERS
-from tests.e2e.lab.scene import Scene, case, told
+from tests.e2e.lab.scene import Scene
 from tests.e2e.lab.truth import STATE
 
 pytestmark = pytest.mark.faults
@@ -54,53 +53,48 @@ def ssh_held_up(scene: Scene, host: str) -> Iterator[None]:
 
 
 def test_relay_dies(scene: Scene) -> None:
-    name = "relay dies in stage"
-    with case(name):
-        with scene.starts(f"{MIDDLE} stage.push acting", *scene.restore, *SLOWLY) as process:
-            arriving(scene, LAST)
-            scene.lab.kill(MIDDLE)
-            ended = process.end()
-        assert ended.code == 10, ended
-        assert MIDDLE in ended.error
-        for host in (HEAD, LAST):
-            assert f"{host} stage.push done" in ended.err, "the others have it all the same"
-        scene.lab.wake(MIDDLE)
-        resumed = scene.resumes()
-        assert resumed.code == 0, resumed
-        record(name, f"{told(ended)}; the two others had it; resumed: exit 0", scene.ends_restored())
+    """The master in the middle of the chain loses power while it forwards the snapshot."""
+    with scene.starts(f"{MIDDLE} stage.push acting", *scene.restore, *SLOWLY) as process:
+        arriving(scene, LAST)
+        scene.lab.kill(MIDDLE)
+        ended = process.end()
+    assert ended.code == 10, ended
+    assert MIDDLE in ended.error
+    for host in (HEAD, LAST):
+        assert f"{host} stage.push done" in ended.err, "the others have it all the same"
+    scene.lab.wake(MIDDLE)
+    resumed = scene.resumes()
+    assert resumed.code == 0, resumed
+    scene.ends_restored()
 
 
 def test_key_left(scene: Scene) -> None:
-    name = "key left by a crash"
-    with case(name):
-        with ssh_held_up(scene, HEAD), scene.starts(f"{MIDDLE} stage.push acting", *scene.restore) as process:
-            wait(lambda: scene.lab.succeeds(MIDDLE, ["grep", "-q", "orchestrator", KEYS]), "a key that is let in")
-            scene.lab.kill(MIDDLE)  # first: a host that is up removes the key as soon as the connection ends
-            process.kill()
-        scene.lab.wake(MIDDLE)
-        left = scene.lab.exec(MIDDLE, ["cat", KEYS])
-        assert 'restrict,expiry-time="' in left and 'command="exec cat >/run/orchestrator-' in left
-        resumed = scene.resumes()
-        assert resumed.code == 0, resumed
-        assert "orchestrator" not in scene.lab.exec(MIDDLE, ["cat", KEYS])
-        record(
-            name, "still there after the reboot, for one forced command; resumed: gone, exit 0", scene.ends_restored()
-        )
+    """A master and the laptop lose power while a transfer key is authorized on that master."""
+    with ssh_held_up(scene, HEAD), scene.starts(f"{MIDDLE} stage.push acting", *scene.restore) as process:
+        wait(lambda: scene.lab.succeeds(MIDDLE, ["grep", "-q", "orchestrator", KEYS]), "a key that is let in")
+        scene.lab.kill(MIDDLE)  # first: a host that is up removes the key as soon as the connection ends
+        process.kill()
+    scene.lab.wake(MIDDLE)
+    left = scene.lab.exec(MIDDLE, ["cat", KEYS])
+    assert 'restrict,expiry-time="' in left and 'command="exec cat >/run/orchestrator-' in left
+    resumed = scene.resumes()
+    assert resumed.code == 0, resumed
+    assert "orchestrator" not in scene.lab.exec(MIDDLE, ["cat", KEYS])
+    scene.ends_restored()
 
 
 def test_byte_flipped(scene: Scene) -> None:
-    name = "byte flipped on the way"
-    with case(name):
-        with scene.starts(f"{MIDDLE} stage.push acting", *scene.restore, *SLOWLY) as process:
-            arriving(scene, MIDDLE)
-            flip = "printf ! | dd of=$part bs=1 seek=40000 conv=notrunc 2>/dev/null"
-            scene.lab.exec(MIDDLE, ["sh", "-c", f"for part in {STATE}/*/snapshot.db.part.*; do {flip}; done"])
-            ended = process.end()
-        assert ended.code == 10, ended
-        assert MIDDLE in ended.error and "sha256" in ended.error
-        resumed = scene.resumes()
-        assert resumed.code == 0, resumed
-        record(name, f"{told(ended)}; resumed: copied again, exit 0", scene.ends_restored())
+    """A byte changes on a master's disk while the snapshot arrives there."""
+    with scene.starts(f"{MIDDLE} stage.push acting", *scene.restore, *SLOWLY) as process:
+        arriving(scene, MIDDLE)
+        flip = "printf ! | dd of=$part bs=1 seek=40000 conv=notrunc 2>/dev/null"
+        scene.lab.exec(MIDDLE, ["sh", "-c", f"for part in {STATE}/*/snapshot.db.part.*; do {flip}; done"])
+        ended = process.end()
+    assert ended.code == 10, ended
+    assert MIDDLE in ended.error and "sha256" in ended.error
+    resumed = scene.resumes()
+    assert resumed.code == 0, resumed
+    scene.ends_restored()
 
 
 REFUSING = "/etc/ssh/sshd_config.d/no-masters.conf"
@@ -118,15 +112,13 @@ def refusing(scene: Scene, host: str) -> Iterator[None]:
 
 
 def test_masters_that_cannot_reach_each_other_get_the_file_from_the_laptop(scene: Scene) -> None:
-    name = "no way between masters"
-    with case(name):
-        saved = scene.laptop.home / "saved.plan"
-        _, *arguments, confirm, cluster = scene.restore
-        planned = scene.laptop.run("plan", *arguments, "-o", saved)
-        assert planned.code == 0, planned
-        assert f"this laptop -> {HEAD} -> {MIDDLE} -> {LAST}" in " ".join(planned.out.split())
-        with refusing(scene, MIDDLE), refusing(scene, LAST):
-            ended = scene.laptop.run("apply", saved, confirm, cluster)
-        assert ended.code == 0, ended
-        assert f"cannot send it to {MIDDLE}" in ended.err
-        record(name, "told so, and each got it straight from the laptop: exit 0", scene.ends_restored())
+    saved = scene.laptop.home / "saved.plan"
+    _, *arguments, confirm, cluster = scene.restore
+    planned = scene.laptop.run("plan", *arguments, "-o", saved)
+    assert planned.code == 0, planned
+    assert f"this laptop -> {HEAD} -> {MIDDLE} -> {LAST}" in " ".join(planned.out.split())
+    with refusing(scene, MIDDLE), refusing(scene, LAST):
+        ended = scene.laptop.run("apply", saved, confirm, cluster)
+    assert ended.code == 0, ended
+    assert f"cannot send it to {MIDDLE}" in ended.err
+    scene.ends_restored()

@@ -1,8 +1,8 @@
 """`make real-chaos RUNS=30 SEED=1`: restores of real clusters while hosts and the laptop fail at random moments.
 
 The layouts take turns. After a failure an operator resumes, aborts or rolls back, and follows `next:`. The judges are
-those of `make real-test`. Each run is a row of docs/evidence/real.md; one that ended well there is not played again,
-so that the command goes on where it stopped. A seed and a number repeat one story.
+those of `make real-test`. It prints one line per run and a summary, and exits with 1 if any run ended badly.
+The same seed and run number repeat the same faults.
 """
 
 from __future__ import annotations
@@ -25,7 +25,6 @@ from tests.e2e.real.cluster import LAYOUTS, Real
 from tests.e2e.real.faults import LAPTOP, Fault, Faults
 from tests.e2e.real.hosts import Machines, say
 from tests.e2e.real.onlookers import informers, unsettled
-from tests.e2e.real.page import BAD_END, ChaosTable
 from tests.e2e.real.scene import Scene
 from tests.e2e.real.story import Story, draw
 
@@ -33,6 +32,7 @@ TRIES = 10
 """Commands until an operator gives up."""
 HELD, HELD_S = 11, 20.0
 """The exit code of a cluster that another laptop holds, and how long an operator waits then."""
+FAILED = "FAILED"
 _ONLY_LOOK = ("status", "check", "plan")
 """Commands that need no confirmation."""
 _ENDS = {"restored": "restored:", "as before": "aborted:|rolled back:"}
@@ -117,8 +117,8 @@ def _reached(process: Process, fault: Fault) -> bool:
     return process.popen.poll() is None
 
 
-def play(story: Story, scene: Scene, table: ChaosTable, seed: int) -> None:
-    """Plays a story and writes its row."""
+def play(story: Story, scene: Scene, seed: int) -> bool:
+    """Play a story, print its line, and return whether it ended well."""
     folder = scene.real.folder / "runs" / f"{time.strftime('%Y%m%d-%H%M%S')}-chaos-{seed}-{story.number}"
     say(f"chaos {story.number} on {story.layout.name}: {'; '.join(map(str, story.faults))}")
     began_s = time.monotonic()
@@ -126,39 +126,41 @@ def play(story: Story, scene: Scene, table: ChaosTable, seed: int) -> None:
     try:
         end = one.run()
     except (AssertionError, LabError) as error:
-        end = BAD_END
+        end = FAILED
         print(f"chaos {story.number} did not end well, see {folder}: {error}", file=sys.stderr, flush=True)
     happened = "; ".join(map(str, one.happened)) or "none: it was over before"
-    took = f"{time.monotonic() - began_s:.0f} s"
-    table.add(seed, story.number, (story.layout.name, happened, ", ".join(one.codes), end, took))
+    outcome = f"{end} after {time.monotonic() - began_s:.0f} s"
+    details = f"commands: {', '.join(one.codes)}; faults: {happened}"
+    print(f"run {story.number} on {story.layout.name}: {outcome}; {details}", flush=True)
+    return end != FAILED
 
 
 def main() -> int:
     runs, seed = int(os.environ.get("RUNS") or 30), int(os.environ.get("SEED") or 1)
-    table = ChaosTable()
+    failed = []
     stories = [draw(seed, number, tuple(LAYOUTS.values())) for number in range(1, runs + 1)]
     scene = None
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))  # ends the laptop and the faults, and takes the hosts away
     try:
         with tempfile.TemporaryDirectory() as folder:
             for story in sorted(stories, key=lambda it: it.layout.name):  # a new cluster takes minutes
-                if table.ended_well(seed, story.number):
-                    continue
                 if scene is None or scene.real.layout != story.layout:
                     machines = Machines.from_environment(story.layout.hosts)
                     scene = Scene(Real(machines, Versions.from_environment(), story.layout))
                 own = Path(folder, str(story.number))
                 (own / "backup").mkdir(parents=True)
                 scene.prepare(Laptop(own / "laptop", None), own / "backup")
-                play(story, scene, table, seed)
+                if not play(story, scene, seed):
+                    failed.append(story.number)
     except LabError as error:
         print(f"error: {error}\nnext: make real-down, then the same again", file=sys.stderr)
         return 1
     finally:
         if scene:
             scene.real.down()
-    print(table.summary())
-    return 0 if all(table.ended_well(seed, story.number) for story in stories) else 1
+    summary = f"seed {seed}: {runs - len(failed)} of {runs} runs ended well"
+    print(f"{summary}; failed: {', '.join(map(str, sorted(failed)))}" if failed else summary)
+    return 1 if failed else 0
 
 
 if __name__ == "__main__":

@@ -1,7 +1,6 @@
 """`make test-disasters`: what people lose at night, brought back on a real cluster.
 
-In each test a laptop dies in the middle, and another one resumes. A test's first line is its row on the page
-docs/evidence/disasters.md.
+In each test a laptop dies in the middle, and another one resumes.
 """
 
 from __future__ import annotations
@@ -19,7 +18,7 @@ from tests.support.age_keys import make_age_key
 
 
 def test_two_files_bring_back_destroyed_masters(scene: Scene, laptop: Laptop, tmp_path: Path) -> None:
-    """All masters are destroyed: `put-back` and `restore` onto new machines with the old names"""
+    """All masters are destroyed: `put-back` and `restore` onto new machines with the old names."""
     masters, inventory = scene.real.hosts.masters, scene.real.inventory
     identity, recipient = make_age_key(tmp_path / "key.txt")
     options = ("--to", tmp_path / "backups", "--with-secrets", "--encrypt-to", recipient)
@@ -34,7 +33,7 @@ def test_two_files_bring_back_destroyed_masters(scene: Scene, laptop: Laptop, tm
 
 
 def test_one_of_three_masters_is_enough_and_the_others_join_it(scene: Scene, laptop: Laptop, tmp_path: Path) -> None:
-    """Two of three masters are destroyed: `restore --without`, then `join` for each new one"""
+    """Two of three masters are destroyed: `restore --without`, then `join` for each new one."""
     first, *lost = scene.real.hosts.masters
     for host in lost:
         scene.real.machines.kill(host.name)
@@ -52,7 +51,7 @@ def test_one_of_three_masters_is_enough_and_the_others_join_it(scene: Scene, lap
 def test_salvaged_data_brings_back_a_cluster_without_quorum_or_backup(
     scene: Scene, laptop: Laptop, tmp_path: Path
 ) -> None:
-    """Two of three masters lose their data and nobody has a backup: `salvage` and `restore`"""
+    """Two of three masters lose their data and nobody has a backup: `salvage` and `restore`."""
     *lost, _ = scene.real.hosts.masters
     for host in lost:
         scene.real.machines.kill(host.name)

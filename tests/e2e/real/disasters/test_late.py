@@ -15,7 +15,7 @@ MANIFESTS = "/etc/kubernetes/manifests"
 
 
 def test_late_master_is_restored_afterwards(scene: Scene, laptop: Laptop, tmp_path: Path) -> None:
-    """One master cannot be stopped: `restore` with `late_master: quorum`, then `resume`"""
+    """One master cannot be stopped: `restore` with `late_master: quorum`, then `resume`."""
     _restore_without_the_last(scene, laptop)
     resumed = _elsewhere(scene, tmp_path, "resume")
     assert resumed.code == 0, resumed
@@ -23,7 +23,7 @@ def test_late_master_is_restored_afterwards(scene: Scene, laptop: Laptop, tmp_pa
 
 
 def test_late_master_is_taken_back(scene: Scene, laptop: Laptop, tmp_path: Path) -> None:
-    """One master cannot be stopped: `restore` with `late_master: quorum`, then `rollback` or `abort`"""
+    """One master cannot be stopped: `restore` with `late_master: quorum`, then `rollback` or `abort`."""
     has_gone_on = _restore_without_the_last(scene, laptop)
     undone = _elsewhere(scene, tmp_path, "rollback" if has_gone_on else "abort")
     assert undone.code == 0, undone

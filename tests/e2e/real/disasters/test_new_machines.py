@@ -18,7 +18,7 @@ EXPECTED = ("--override", "other-cluster")
 
 
 def test_five_masters_with_other_names_take_a_snapshot_of_three(scene: Scene, laptop: Laptop, tmp_path: Path) -> None:
-    """All machines are replaced, by more and with other names: `restore` onto a new cluster"""
+    """All machines are replaced, by more and with other names: `restore` onto a new cluster."""
     machines = replace(scene.real.machines, name=f"{scene.real.machines.name}-new", subnet=SUBNET, hosts=HOSTS)
     old_nodes = [host.name for host in scene.real.hosts.nodes]
     scene.real.down()
