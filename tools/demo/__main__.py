@@ -1,6 +1,6 @@
-"""Sets up the demo, plays the story, and leaves only the folder: see ``python -m tools.demo --help``.
+"""Sets up the demo, plays the story, and cleans up: see ``python -m tools.demo --help``.
 
-This process only starts the one that plays the story, and ends everything that is left after it.
+The story runs in a child process. This process outlives it, stops whatever is left, and removes the hosts' files.
 """
 
 from __future__ import annotations
@@ -9,27 +9,42 @@ import argparse
 import fcntl
 import functools
 import os
+import platform
 import signal
 import socket
 import subprocess
 import sys
+import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
 from tools.demo import cluster, hosts
 from tools.demo.host import init
+from tools.demo.paths import hosts_directory, quoted, remove_hosts_directory
 
 PROJECT = Path(__file__).parents[2]
+DEFAULT_FOLDER = PROJECT / ".demo"
 README = """\
-Created by `make demo` of the orchestrator project. You can delete it when no demo runs.
+Created by `make demo` of the orchestrator project. You can delete this directory when no demo runs.
 
 inventory.yml  the demo cluster, as its operator declares it
-snapshot.db    the backup that the demo restored
-laptop/        the operator's laptop: keys, certificates, the orchestrator's journal
-hosts/         one folder per host, with everything that its services wrote
+snapshot.db    the backup that the demo restores
+runbook.md     the commands that --by-hand types
+laptop/        the operator's laptop: keys, certificates, the orchestrator's journal and reports
+hosts/         one directory per host, with its data and logs; removed at the end, unless the demo
+               failed or had --keep. If it is a symlink to a temporary directory, delete that too.
 venv/, cache/  Python packages
 """
+NEXT = """
+Try next:
+  make demo DEMO=--keep     run it again, then open a shell while the cluster is still up
+  less {inventory}  the cluster's inventory
+  less docs/restore.md      how to restore a real cluster
+  {clean}
+"""
+INTERRUPTED = {128 + signal.SIGINT, -signal.SIGINT, 128 + signal.SIGTERM, 128 + signal.SIGHUP}
+"""The exit statuses of a story that was stopped, and did not fail."""
 
 
 class NotPossibleError(Exception):
@@ -41,9 +56,7 @@ def _arguments() -> argparse.Namespace:
         prog="python -m tools.demo",
         description="Start a small Kublr cluster on this machine, break its etcd, and restore it.",
     )
-    parser.add_argument(
-        "--folder", type=Path, default=PROJECT / ".demo", help="folder for all files (default: %(default)s)"
-    )
+    parser.add_argument("--folder", type=Path, default=DEFAULT_FOLDER, help="directory for all files (default: .demo)")
     parser.add_argument(
         "--no-namespaces", action="store_true", help="use loopback addresses and folders even if namespaces work"
     )
@@ -51,7 +64,9 @@ def _arguments() -> argparse.Namespace:
     parser.add_argument("--by-hand", action="store_true", help="restore by typing the commands of a runbook")
     parser.add_argument("--yourself", action="store_true", help="open a shell after the disaster: you restore")
     parser.add_argument("--newcomer", action="store_true", help="restore as a newcomer types it")
-    parser.add_argument("--keep", action="store_true", help="at the end, open a shell while the cluster is still up")
+    parser.add_argument(
+        "--keep", action="store_true", help="open a shell before the cluster stops, and keep the hosts' files"
+    )
     return parser.parse_args()
 
 
@@ -61,8 +76,6 @@ def _claimed(folder: Path) -> Iterator[None]:
     readme = folder / "README"
     if folder.is_dir() and not readme.exists() and any(path.name not in ("venv", "cache") for path in folder.iterdir()):
         raise NotPossibleError(f"{folder} contains files that are not a demo's: use another --folder")
-    if len(str(folder).split()) != 1:
-        raise NotPossibleError(f"{folder}: the path contains a blank: use another --folder")
     folder.mkdir(parents=True, exist_ok=True, mode=0o700)
     with readme.open("a") as lock:
         try:
@@ -71,6 +84,11 @@ def _claimed(folder: Path) -> Iterator[None]:
             raise NotPossibleError(f"another demo runs in {folder}: end it, or use another --folder") from None
         readme.write_text(README)
         yield
+
+
+def _require_linux() -> None:
+    if platform.system() != "Linux":
+        raise NotPossibleError(f"the demo needs Linux, and this is {platform.system()}")
 
 
 def _refuse_taken_ports() -> None:
@@ -121,17 +139,48 @@ def _play(argv: list[str]) -> int:
         signal.signal(number, lambda number, _: sys.exit(128 + number))
     try:
         return story.wait()
+    except SystemExit as stop:
+        return int(stop.code or 0)
     finally:
+        for number in (signal.SIGTERM, signal.SIGHUP):
+            signal.signal(number, signal.SIG_IGN)  # a second signal must not interrupt the cleanup
         init.end_descendants()
 
 
+def _finish(folder: Path, status: int, *, keep: bool, took_s: float) -> None:
+    """Remove the hosts' files unless the reader wants or needs them, and report what is left."""
+    if status != 0 and status not in INTERRUPTED:
+        print(f"next: less {quoted(folder / 'hosts')}/*/var/log/*", file=sys.stderr)
+        return
+    if keep:
+        size_mb = sum(path.lstat().st_blocks * 512 for path in hosts_directory(folder).rglob("*")) // 1_000_000
+        left = f"No process is left. The hosts' files are in {quoted(folder / 'hosts')} ({size_mb} MB)."
+    else:
+        remove_hosts_directory(folder)
+        left = "No process is left, and the hosts' files are removed."
+    if status != 0:
+        print(f"\nInterrupted. {left}", file=sys.stderr)
+        return
+    print(f"\nDone in {took_s:.0f} s. {left}")
+    print(NEXT.format(inventory=quoted(folder / "inventory.yml"), clean=_clean_hint(folder)))
+
+
+def _clean_hint(folder: Path) -> str:
+    if folder == DEFAULT_FOLDER.resolve():
+        return f"make demo-clean           remove {quoted(folder)}"
+    return f"less {quoted(folder / 'README')}  what is left, and how to remove it"
+
+
 def main() -> int:
-    arguments = _arguments()
+    arguments, began_s = _arguments(), time.monotonic()
     folder = arguments.folder.resolve()
     os.environ.setdefault("PYTHONPYCACHEPREFIX", str(folder / "cache/python"))
     try:
+        _require_linux()
         with _claimed(folder):
-            return _play(_story_argv(arguments, folder))
+            status = _play(_story_argv(arguments, folder))
+            _finish(folder, status, keep=arguments.keep, took_s=time.monotonic() - began_s)
+            return status
     except NotPossibleError as error:
         print(f"error: {error}", file=sys.stderr)
         return 64

@@ -19,6 +19,7 @@ from tools.demo.certificates import Authority
 from tools.demo.etcd import Member, SilentError
 from tools.demo.hosts import Host, Site
 from tools.demo.inventory import inventory
+from tools.demo.paths import create_hosts_directory, remove_hosts_directory
 
 NAME = "demo"
 POWER_CYCLE_S = 3.0  # a machine that is back within a second would not look as if it had been away
@@ -70,9 +71,10 @@ class Cluster:
 
     def make(self) -> None:
         """Write every file of a new cluster; an older one in the folder is removed."""
-        for old in ("hosts", "laptop"):
-            shutil.rmtree(self.site.folder / old, ignore_errors=True)
+        remove_hosts_directory(self.site.folder)
+        shutil.rmtree(self.laptop, ignore_errors=True)
         self.ssh.mkdir(parents=True, mode=0o700)
+        create_hosts_directory(self.site.folder, isolated=self.site.isolated)
         operator = asyncssh.generate_private_key("ssh-ed25519")
         key = self.ssh / "id_ed25519"
         key.touch(mode=0o600)  # OpenSSH refuses a key that others can read

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import re
+import shlex
 import shutil
 import textwrap
 from collections.abc import Mapping
@@ -15,6 +16,7 @@ import asyncssh
 from tools.demo import hosts
 from tools.demo.certificates import Authority
 from tools.demo.hosts import INTERPRETER, PROGRAMS, STANDINS, Host, Site, host_path
+from tools.demo.paths import is_plain
 
 DATA = "/mnt/master-pd/etcd"
 CERTIFICATES = "/etc/kubernetes/pki"
@@ -129,8 +131,8 @@ def _programs(site: Site, host: Host) -> None:
     for name, source in (("systemctl", "systemctl"), ("docker", "docker"), ("dockerd", "docker")):
         path = f"/opt/demo/{name}"
         shutil.copy2(STANDINS / source, host_path(site, host, path))
-        call = f'exec {INTERPRETER} -S -E {site.on_host(host, path)} "$@"'
-        _write(site, host, f"{PROGRAMS}/{name}", f"#!/bin/sh\n{call}\n", 0o755)
+        call = shlex.join([str(INTERPRETER), "-S", "-E", site.on_host(host, path)])
+        _write(site, host, f"{PROGRAMS}/{name}", f'#!/bin/sh\nexec {call} "$@"\n', 0o755)
     if not site.isolated:
         for name, text in FOLDER_PROGRAMS.items():
             _write(site, host, f"{PROGRAMS}/{name}", text, 0o755)
@@ -159,7 +161,10 @@ def _images(site: Site, host: Host) -> None:
     programs.mkdir(parents=True)
     shutil.copy2(STANDINS / "etcd-pod", programs)
     for name in ("etcd", "etcdctl", "etcdutl"):
-        (programs / name).symlink_to(hosts.ETCD_PROGRAMS / name)
+        if is_plain(hosts.ETCD_PROGRAMS):
+            (programs / name).symlink_to(hosts.ETCD_PROGRAMS / name)
+        else:  # the product looks for etcdctl beside the running etcd's real path, which must have no blanks
+            shutil.copy2(hosts.ETCD_PROGRAMS / name, programs)
     image: Mapping[str, object] = {
         "entrypoint": ["/usr/local/bin/etcd-pod"],
         "mounts": {"/usr/local/bin": site.on_host(host, f"{folder}/bin")},

@@ -2,7 +2,7 @@
 
 In namespaces each host has its own address, network, processes and root, and the login is root. In folders all
 hosts share this machine's network and processes; each listens on its own loopback address, and a folder replaces
-every path. In both cases a host's files are in ``FOLDER/hosts/NAME`` of this machine.
+every path. In both cases a host's files are at ``FOLDER/hosts/NAME`` of this machine.
 """
 
 from __future__ import annotations
@@ -15,6 +15,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from typing import ClassVar, Protocol
+
+from tools.demo.paths import hosts_directory
 
 HERE = Path(__file__).parent
 TESTS = HERE.parents[1] / "tests"
@@ -72,7 +74,7 @@ class Site(Protocol):
 
 def host_path(site: Site, host: Host, path: str) -> Path:
     """Return this machine's path of the host's ``path``."""
-    return site.folder / "hosts" / host.name / path.lstrip("/")
+    return hosts_directory(site.folder) / host.name / path.lstrip("/")
 
 
 def visible_paths() -> tuple[str, ...]:

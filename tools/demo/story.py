@@ -10,6 +10,7 @@ from __future__ import annotations
 import argparse
 import asyncio
 import os
+import shlex
 import sys
 import time
 from collections.abc import Mapping
@@ -24,6 +25,7 @@ from tools.demo.cluster import NAME, Cluster, NotUpError, hosts
 from tools.demo.etcd import SilentError
 from tools.demo.host_files import DATA
 from tools.demo.hosts import Folders, Host, Namespaces
+from tools.demo.paths import quoted, show
 from tools.demo.typist import WrongAnswerError
 
 PREFIX = "/registry/configmaps/demo/"
@@ -143,7 +145,7 @@ class Story:
 
     async def orchestrator(self, *arguments: str) -> None:
         """Run the product's command line as the reader would type it."""
-        self.say(f"\n$ orchestrator {' '.join(arguments)}\n")
+        self.say(f"\n$ orchestrator {shlex.join(arguments)}\n")
         argv = [sys.executable, "-m", "orchestrator", *arguments]
         process = await asyncio.create_subprocess_exec(*argv, env=self.environment())
         try:
@@ -173,16 +175,18 @@ class Story:
         self.say(f"         The {LATER} later ones and the {LATER} changes are gone, as the plan announced.")
 
     def words(self) -> Mapping[str, object]:
-        """Return the values for the closing texts."""
+        """Return the values for a shell's greeting."""
         cluster = self.cluster
+        known_hosts = show(cluster.ssh / "known_hosts")
+        if " " in known_hosts:
+            known_hosts = f'"{known_hosts}"'  # ssh splits the option's value at blanks
         return {
             "address": cluster.masters[0].address,
-            "folder": show(cluster.site.folder),
-            "inventory": show(cluster.inventory),
-            "ssh": show(cluster.ssh),
+            "inventory": quoted(cluster.inventory),
+            "key": quoted(cluster.ssh / "id_ed25519"),
+            "known_hosts": shlex.quote(known_hosts),
             "port": cluster.site.ssh_port,
-            "seconds": time.monotonic() - self.began,
-            "snapshot": show(self.snapshot),
+            "snapshot": quoted(self.snapshot),
         }
 
     async def open_shell(self, greeting: str) -> None:
@@ -190,7 +194,8 @@ class Story:
         programs = self.cluster.laptop / "bin"
         programs.mkdir(exist_ok=True)
         script = programs / "orchestrator"
-        script.write_text(f'#!/bin/sh\nPYTHONPATH={HERE} exec {sys.executable} -m orchestrator "$@"\n')
+        project, python = shlex.quote(str(HERE)), shlex.quote(sys.executable)
+        script.write_text(f'#!/bin/sh\nPYTHONPATH={project} exec {python} -m orchestrator "$@"\n')
         script.chmod(0o755)
         self.say(greeting.format(**self.words()))
         shell = os.environ.get("SHELL", "/bin/sh")
@@ -208,11 +213,6 @@ def configmaps(stem: str, count: int) -> dict[str, bytes]:
     }
 
 
-def show(path: Path) -> str:
-    """Return a path as the reader would type it here."""
-    return str(path.relative_to(HERE)) if path.is_relative_to(HERE) else str(path)
-
-
 YOURSELF = """
 The cluster is down, and the restore is yours. This shell is on the operator's laptop, until you leave it (exit).
 You have the address of one master, root@{address}, and a backup, {snapshot}. Begin with:
@@ -222,16 +222,7 @@ KEPT = """
 This shell is on the operator's laptop. The cluster runs until you leave the shell (exit). Try, for example:
   orchestrator check -i {inventory}
   orchestrator plan -i {inventory} --snapshot {snapshot} --override quorum-healthy -v
-  ssh -F none -i {ssh}/id_ed25519 -o UserKnownHostsFile={ssh}/known_hosts -p {port} root@{address} docker ps
-"""
-END = """
-Done in {seconds:.0f} s. No process is left. The files of the hosts are in {folder}/hosts ({size_mb} MB).
-
-Try next:
-  make demo DEMO=--keep     run it again, then open a shell while the cluster is still up
-  less {inventory}  the cluster's inventory
-  less docs/restore.md      how to restore a real cluster
-  make demo-clean           remove {folder}
+  ssh -F none -i {key} -o UserKnownHostsFile={known_hosts} -p {port} root@{address} docker ps
 """
 
 
@@ -245,9 +236,6 @@ async def tell(arguments: argparse.Namespace) -> None:
             await story.open_shell(KEPT)
     finally:
         await cluster.switch_off()
-    files = (path.lstat() for path in (cluster.site.folder / "hosts").rglob("*"))
-    size_mb = sum(file.st_blocks * 512 for file in files) // 1_000_000
-    story.say(END.format(**story.words(), size_mb=size_mb))
 
 
 def main() -> int:
@@ -263,10 +251,9 @@ def main() -> int:
     try:
         asyncio.run(tell(arguments))
     except KeyboardInterrupt:
-        print("\nInterrupted. No process is left.", file=sys.stderr)
         return 130
     except (StoryError, NotUpError, SilentError, WrongAnswerError, asyncssh.Error, OSError) as error:
-        print(f"\nerror: {error}\nnext: less {show(arguments.folder)}/hosts/*/var/log/*", file=sys.stderr)
+        print(f"\nerror: {error}", file=sys.stderr)
         return 1
     return 0
 

@@ -1,0 +1,57 @@
+"""Where the hosts' files are, and how paths are shown to the reader."""
+
+from __future__ import annotations
+
+import re
+import shlex
+import shutil
+import tempfile
+from pathlib import Path
+
+TEMPORARY_PREFIX = "orchestrator-demo-hosts-"  # `make demo-clean` in demo.mk looks for it too
+_PLAIN_PATH = re.compile(r"[A-Za-z0-9_./-]+")
+
+
+def hosts_directory(folder: Path) -> Path:
+    """Return the directory that holds one directory per host."""
+    return (folder / "hosts").resolve()
+
+
+def create_hosts_directory(folder: Path, *, isolated: bool) -> None:
+    """Create ``folder/hosts``, as a symlink to a private temporary directory if the hosts cannot use that path.
+
+    Without namespaces, this path is part of every path on a host, and the inventory allows no blanks or quotes there.
+    """
+    hosts = folder / "hosts"
+    if isolated or is_plain(hosts):
+        hosts.mkdir()
+        return
+    parent = tempfile.gettempdir() if is_plain(Path(tempfile.gettempdir())) else "/tmp"
+    hosts.symlink_to(tempfile.mkdtemp(prefix=TEMPORARY_PREFIX, dir=parent))
+
+
+def is_plain(path: Path) -> bool:
+    """Return whether the path needs no quoting, in a shell or in a unit file."""
+    return _PLAIN_PATH.fullmatch(str(path.resolve())) is not None
+
+
+def remove_hosts_directory(folder: Path) -> None:
+    """Remove ``folder/hosts``. A symlink's target is removed only if a demo created it."""
+    hosts = folder / "hosts"
+    if hosts.is_symlink():
+        target = hosts.readlink()
+        if target.name.startswith(TEMPORARY_PREFIX) and target.exists():
+            shutil.rmtree(target)
+        hosts.unlink()
+    elif hosts.exists():
+        shutil.rmtree(hosts)
+
+
+def show(path: Path) -> str:
+    """Return the path, relative to the working directory if it is inside."""
+    return str(path.relative_to(Path.cwd())) if path.is_relative_to(Path.cwd()) else str(path)
+
+
+def quoted(path: Path) -> str:
+    """Return the path as the reader would type it in a shell."""
+    return shlex.quote(show(path))
