@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import inspect
 from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Annotated
 
-from orchestrator.cli import options
+import typer
+
+from orchestrator.cli import complete, options
 from orchestrator.cli.confirm import confirm_destroyed, confirm_plan
 from orchestrator.cli.exit import print_dry_run, print_ended, run_command
 from orchestrator.cli.session import opened
@@ -23,6 +25,13 @@ COMMANDS: dict[Kind, str] = {
     "unlock": "Free the masters from a run that has stopped nothing. The laptop of that run must be silent.",
 }
 """Help texts by command."""
+
+_DEFAULT_RUNS = {
+    "abort": "the open run",
+    "rollback": "the open run, or else the newest restore",
+    "finish": "the open run, or else the newest that kept files",
+    "unlock": "the open run",
+}
 
 
 def command_of(kind: Kind) -> Callable[..., None]:
@@ -59,15 +68,19 @@ def command_of(kind: Kind) -> Callable[..., None]:
 
         run_command(work, inventory)
 
-    return command if kind == "rollback" else _without_override(command)
-
-
-def _without_override(command: Callable[..., None]) -> Callable[..., None]:
-    """Hide the option from Typer: only a rollback has checks to override."""
-    signature = inspect.signature(command, eval_str=True)
-    parameters = [parameter for parameter in signature.parameters.values() if parameter.name != "override"]
-    command.__signature__ = signature.replace(parameters=parameters)  # type: ignore[attr-defined]
+    command.__signature__ = _signature(command, kind)  # type: ignore[attr-defined]
     return command
+
+
+def _signature(command: Callable[..., None], kind: Kind) -> inspect.Signature:
+    """Return the parameters that Typer sees: each undo has its own default run, and only a rollback has checks."""
+    signature = inspect.signature(command, eval_str=True)
+    parameters = dict(signature.parameters)
+    argument = typer.Argument(help=f"Run id; default: {_DEFAULT_RUNS[kind]}.", autocompletion=complete.runs)
+    parameters["run"] = parameters["run"].replace(annotation=Annotated[str | None, argument])
+    if kind != "rollback":
+        del parameters["override"]
+    return signature.replace(parameters=list(parameters.values()))
 
 
 def _same_undo(found: Undoing, run: str | None, without: Sequence[str]) -> NextStep:

@@ -1,4 +1,4 @@
-"""The longest time that anything may take, in seconds, with the reason. Every timeout is defined here."""
+"""The time limits of plans and probes, in seconds, each with its reason."""
 
 from orchestrator.errors import UsageError
 
