@@ -1,64 +1,120 @@
-# `make` alone lists what there is. Everything installs itself: Python packages into .venv, the rest by apt where it may.
+# `make` lists the targets. Each installs its Python packages into .venv.
 VENV_READY := .venv/.ready
+PUBLISH_READY := .venv/.publish-ready
+PIP := .venv/bin/python -m pip install --quiet --disable-pip-version-check
 PYTEST := .venv/bin/python -m pytest -q
 # asyncssh names the type whenever it is imported, and cryptography 51 warns.
 export PYTHONWARNINGS := ignore:DSA is deprecated
 
-.PHONY: help venv constraints kubernetes-schema release packages lint types unit quick-unit sim simulate-all simulate contract demo-test check test test-shells
-
 define HELP
-To develop:
-  make check           lint, types and the quick unit tests: about three minutes on two cores
-  make test            everything below up to lab-test: about 30 minutes on two cores, installs included
-  make lint            ruff, and what else reads the sources
-  make types           mypy
-  make unit            all unit tests; quick-unit leaves out slow ones
-  make sim             restores on simulated hosts, in virtual time; simulate-all interrupts at every point
-  make simulate        random crashes on simulated hosts: RUNS=1000
-  make contract        real sshd, sudo and object store
-  make demo-test       tests of the demo
-  make lab-test        three masters and two workers in Docker, with systemd
-To try:
-  make demo            a small cluster on this machine, damaged and restored: no root, no Docker
-  make lab-up          the lab, to play with; lab-reset, lab-down
-  make real-up         real Kubernetes in Docker: LAYOUT=hybrid, KUBERNETES=newest; real-test, real-down
-To prove:
-  make test-shells     the hosts' scripts by dash, bash and busybox
-  make test-faults     long cases in the lab: what breaks, and what leads back
-  make test-paths      every documented path in the lab: manual restore, backups, other distributions
-  make fuzz            hostile bytes and words for the parsers: SECONDS=60
+Test (see tests/README.md):
+  make check           ruff, mypy and the unit tests; needs only Python
+  make test            check, shellcheck, the simulator and the integration tests; Linux, no root, no Docker
+  make e2e             every distribution restored in containers; needs root, and says what it installs
+Try:
+  make demo            a small cluster on this machine, damaged and restored; no root, no Docker
+  make lab-up          Kublr with stand-ins, in Docker; lab-reset, lab-down
+  make real-up         real Kubernetes in Docker: LAYOUT=kublr, KUBERNETES=newest; real-down
+Soak, outside CI:
+  make simulate        random crashes on simulated hosts: RUNS=1000; simulate-all has a fault at every point
+  make test-shells     every host script with dash, bash and busybox
+  make test-versions   every combination of etcd versions
+  make test-faults     faults in the lab
+  make test-paths      every documented procedure in the lab
+  make real-test       all tests on real Kubernetes: LAYOUT=hybrid, KUBERNETES=newest, ALL=1
   make test-disasters  real Kubernetes: all masters destroyed, one of three left, no quorum and no backup
-  make real-chaos      restores of real Kubernetes while hosts and the laptop fail: RUNS=30 SEED=1
-  make bench-outage    the outage of a restore: ours, by hand, by Ansible
-  make bench-real      the same of real Kubernetes, and a peer's order: LAYOUT=kubeadm, LAYOUT=hybrid
-  make bench-disaster  time to serve after the quorum is lost: ours, a minimal script
-  make bench-transfer  one file to every master: ours, scp, Ansible, pyinfra
-  make bench-fleet     facts from 200 SSH hosts: ours, Ansible, pyinfra
-  make bench-line      what a slow line costs a restore, in round trips
-  make bench-earlier   whether plan or the outage has become slower since COMMIT=…
-  make bench-memory    the laptop's memory; bench-snapshot, bench-packed, bench-stop, bench-verify, bench-help, bench-test
-To publish:
-  make release         dist/: wheel, source, one file with all packages, manual pages, completions, SHA256SUMS
-To write:
-  make docs            all pages as a site with search: build/site/index.html
-  make docs-reference  the generated pages of docs/reference
-  make docs-pictures   the pictures of plan, status, live screen and report, from a run
-  make constraints     the versions of Python packages that tests install: the newest
-  make kubernetes-schema  the table of Kubernetes' built-in kinds, from its Go modules
+  make real-chaos      real Kubernetes with random faults: RUNS=30 SEED=1
+  make fuzz            the parsers: SECONDS=60
+Measure (see docs/benchmarks.md):
+  make bench-real      also bench-disaster, -outage, -transfer, -fleet, -snapshot, -line, -stop, -memory
+Maintain:
+  make docs            the site: build/site/index.html; docs-reference and docs-pictures regenerate tracked files
+  make release         dist/: wheel, source, pex, manual pages, completions, SHA256SUMS
+  make constraints     pin the newest Python packages for the tests
+  make kubernetes-schema  regenerate the table of built-in kinds from Kubernetes' Go modules
 endef
 export HELP
 
+.PHONY: help venv
 help:
 	@echo "$$HELP"
 
-$(VENV_READY): pyproject.toml tests/constraints.txt
-	python3 -m venv .venv
-	.venv/bin/pip install --quiet --disable-pip-version-check --constraint tests/constraints.txt --editable '.[dev]'
-	touch $@
-
 venv: $(VENV_READY)
 
-# Without them, a new release of any package fails the tests of a commit that passed the day before.
+$(VENV_READY): pyproject.toml tests/constraints.txt
+	python3 -m venv .venv
+	$(PIP) --no-compile --constraint tests/constraints.txt --editable '.[dev]'
+	touch $@
+
+$(PUBLISH_READY): $(VENV_READY)
+	$(PIP) --no-compile --editable '.[publish]'
+	touch $@
+
+# --- The three test commands ---
+
+.PHONY: check test e2e lint types unit shellcheck sim integration programs e2e-machine e2e-prepare
+check: $(VENV_READY)
+	@$(MAKE) --no-print-directory --jobs=2 lint types unit
+
+# The integration tests wait much of the time, and the simulator never does.
+test: check
+	@$(MAKE) --no-print-directory --jobs=2 integration sim shellcheck
+
+# Two cores carry one cluster at a time. Only the lab waits enough for other tests to run beside it.
+e2e: e2e-prepare
+	@$(MAKE) --no-print-directory $(PUBLISH_READY)
+	@$(MAKE) --no-print-directory --jobs=2 lab-test e2e-machine
+	@$(MAKE) --no-print-directory real-kubeadm real-kublr real-external-etcd
+
+lint: $(VENV_READY)
+	.venv/bin/ruff check .
+	.venv/bin/ruff format --check .
+
+types: $(VENV_READY)
+	.venv/bin/mypy
+
+unit: $(VENV_READY)
+	$(PYTEST) -n 2 --dist worksteal tests/unit
+
+shellcheck: $(VENV_READY)
+	.venv/bin/python -m tools.shellcheck
+
+sim: $(VENV_READY)
+	$(PYTEST) -n 2 --dist worksteal tests/sim
+
+programs:
+	@sh tests/integration/programs.sh
+
+integration: $(VENV_READY) programs
+	$(PYTEST) -n 4 --dist loadfile -m 'not e2e and not soak' tests/integration
+
+e2e-prepare:
+	@sh tests/e2e/prepare.sh
+
+e2e-machine: $(PUBLISH_READY)
+	$(PYTEST) -n 2 --dist loadfile -m 'e2e and not soak' tests/integration
+	$(PYTEST) -m 'not soak' tests/e2e/test_*.py
+
+# --- Soak runs ---
+
+.PHONY: simulate simulate-all test-shells test-versions
+RUNS ?= 1000
+simulate: $(VENV_READY)
+	.venv/bin/python -m tests.sim $(RUNS)
+
+simulate-all: $(VENV_READY)
+	$(PYTEST) -n 2 tests/sim --all-points
+
+test-shells: $(VENV_READY) programs
+	$(PYTEST) -n 3 --dist worksteal --every-shell -m 'not e2e and not soak' tests/integration/templates
+
+test-versions: $(VENV_READY) programs
+	$(PYTEST) -n 2 --dist loadfile -m soak tests/integration
+
+# --- Maintenance ---
+
+.PHONY: constraints kubernetes-schema release
+# Without pins, a new release of any package fails the tests of a commit that passed the day before.
 constraints:
 	python3 -m venv .cache/newest
 	.cache/newest/bin/pip install --quiet --disable-pip-version-check '.[dev]'
@@ -73,7 +129,7 @@ kubernetes-schema: $(VENV_READY)
 PEX_PYTHONS := 11 12 13 14
 PEX_PLATFORMS = $(foreach minor,$(PEX_PYTHONS),--platform linux_$(shell uname -m)-cp-3.$(minor).0-cp3$(minor))
 release: export SOURCE_DATE_EPOCH = $(shell git log -1 --format=%ct)
-release: $(VENV_READY)
+release: $(PUBLISH_READY)
 	rm -rf dist
 	.venv/bin/python -m build --outdir dist
 	.venv/bin/python -m tools.docs.share dist/orchestrator-share.tar.gz
@@ -81,55 +137,9 @@ release: $(VENV_READY)
 		--script orchestrator --output-file dist/orchestrator.pex "$$(echo dist/*.whl)[age]"
 	cd dist && sha256sum -- * >SHA256SUMS
 
-packages:
-	sh tests/packages.sh
-
-lint: $(VENV_READY) packages
-	.venv/bin/ruff check .
-	.venv/bin/ruff format --check .
-	.venv/bin/python -m tools.shellcheck
-
-types: $(VENV_READY)
-	.venv/bin/mypy
-
-unit: $(VENV_READY) packages
-	$(PYTEST) -n 3 --dist worksteal tests/unit
-
-quick-unit: $(VENV_READY) packages
-	$(PYTEST) -n 3 --dist worksteal --quick tests/unit
-
-test-shells: $(VENV_READY) packages
-	$(PYTEST) -n 3 --dist worksteal --every-shell tests/integration/templates
-
-sim: $(VENV_READY)
-	$(PYTEST) -n 2 tests/sim
-
-simulate-all: $(VENV_READY)
-	$(PYTEST) -n 2 tests/sim --all-points
-
-RUNS ?= 1000
-simulate: $(VENV_READY)
-	.venv/bin/python -m tests.sim $(RUNS)
-
-contract: $(VENV_READY) packages
-	$(PYTEST) -n 3 --dist loadfile tests/integration/ssh
-
-demo-test: $(VENV_READY) packages
-	$(PYTEST) -n 3 tools/demo
-
-# What a change can break.
-check: lint packages
-	@sh tests/beside.sh types quick-unit
-
-# The lab waits for its hosts most of the time: all else runs meanwhile.
-test: lint packages
-	@sh tests/beside.sh lab-test types unit sim simulate contract demo-test
-
-include tools/demo/demo.mk
 include tests/e2e/lab/lab.mk
-include tools/bench/bench.mk
-include tests/fuzz/fuzz.mk
 include tests/e2e/real/real.mk
+include tests/fuzz/fuzz.mk
+include tools/bench/bench.mk
+include tools/demo/demo.mk
 include tools/docs/docs.mk
-
-.NOTPARALLEL:

@@ -1,27 +1,46 @@
-"""Fixtures and settings for all tests."""
+"""Settings for all tiers."""
 
+import os
 import signal
-from collections.abc import Iterator
+from pathlib import Path
+from unittest import mock
 
 import pytest
+from hypothesis import HealthCheck, settings
 
-from tests.integration.ssh.swift import Swift
+from tests.support.screens import clock, printed  # noqa: F401 - fixtures
 
-pytest.register_assert_rewrite("tests.e2e.lab.scene")  # its assertions are as detailed as a test's own
+pytest.register_assert_rewrite("tests.e2e.lab.scene")
 
 # A shell starts background processes with Ctrl-C ignored, and every program that a test starts would inherit that: if
 # `make test` itself runs in the background, a test that sends SIGINT would wait forever.
 signal.signal(signal.SIGINT, signal.default_int_handler)
 
+os.umask(0o022)  # tests compare the modes of files
+os.environ["PATH"] += f":/usr/sbin:/sbin:{Path(__file__).parents[1] / '.cache/programs/bin'}"
 
-def pytest_addoption(parser: pytest.Parser) -> None:
-    parser.addoption("--quick", action="store_true", help="leave out slow unit tests")
-    parser.addoption("--every-shell", action="store_true", help="run each host script's tests by every shell")
+# The same examples every time, however busy the machine is. `make fuzz` looks for new ones.
+settings.register_profile("steady", deadline=None, derandomize=True, suppress_health_check=[HealthCheck.too_slow])
+settings.load_profile("steady")
+
+
+def pytest_addoption(parser):
+    parser.addoption("--every-shell", action="store_true", help="test each host script with every shell")
+    parser.addoption("--all-points", action="store_true", help="simulate a fault at every point, not at a sample")
+
+
+@pytest.fixture(autouse=True)
+def _restore_environment():
+    """A command that runs in the test's own process may set variables."""
+    with mock.patch.dict(os.environ):
+        yield
 
 
 @pytest.fixture(scope="session")
-def swift(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Swift]:
+def swift(tmp_path_factory):
     """An object store with a bucket `backups`, in which each test has its own prefix."""
+    from tests.integration.ssh.swift import Swift
+
     server = Swift(tmp_path_factory.mktemp("swift"))
     try:
         server.start()

@@ -1,4 +1,4 @@
-"""`make lint`: shellcheck over what hosts run, rendered, with the values that each script's header lists.
+"""`make shellcheck`: shellcheck over what hosts run, rendered, with the values that each script's header lists.
 
 A name that the header does not list is then an unassigned variable (SC2154), and one that the script does not use an
 unused one (SC2034). shellcheck sees each file alone, so `EXCLUDED` has what an include brings along.
@@ -9,11 +9,15 @@ from __future__ import annotations
 import subprocess
 import sys
 import tempfile
+from collections.abc import Mapping
 from pathlib import Path
 
 from orchestrator.adapters.templates import read_templates
 from orchestrator.core.model.header import parse_header
 from orchestrator.core.scripts import Scripts
+from orchestrator.core.snapshots.schedules import Terms, wanted
+from orchestrator.distros import KUBLR
+from tests.support import builders
 
 ALWAYS = ("STATE", "RUN", "ATTEMPT", "STEP")
 """What `act.sh` exports to every act."""
@@ -41,18 +45,29 @@ def with_values(text: str, *excluded: str) -> str:
     return f"#!/bin/sh\n# shellcheck disable={disabled}\nexport {given}\n{named}\nset -- one two\n{text}"
 
 
+def unit_scripts(templates: Mapping[str, str]) -> dict[str, str]:
+    """Render the scripts of a scheduled backup and of its verification, with every optional part."""
+    terms = Terms(3600, 1, "/backups", 3, 7, encrypt_to=("age1example",), verify_s=86400)
+    files = wanted(builders.inventory(), builders.masters(), KUBLR, Scripts(templates), templates, terms)["master-1"]
+    head = f"#!/bin/sh\n# shellcheck disable={','.join(EXCLUDED)}\n"
+    return {f"units/{Path(name).name}": head + text for name, text in files.items() if name.endswith(".sh")}
+
+
 def main() -> int:
     """The exit status of shellcheck."""
     templates = read_templates()
     with tempfile.TemporaryDirectory() as folder:
         texts = {name: with_values(text) for name, text in Scripts(templates).items()}
         texts |= {name: with_values(templates[name], *TOP[name]) for name in TOP}
+        texts |= unit_scripts(templates)
         for name, text in texts.items():
             path = Path(folder) / name
             path.parent.mkdir(parents=True, exist_ok=True)
             path.write_text(text, encoding="utf-8")
         options = ("--shell=dash", "--severity=warning", "--format=gcc")
-        return subprocess.run(["shellcheck", *options, *texts], cwd=folder, check=False).returncode
+        return subprocess.run(
+            [Path(sys.executable).with_name("shellcheck"), *options, *texts], cwd=folder, check=False
+        ).returncode
 
 
 if __name__ == "__main__":

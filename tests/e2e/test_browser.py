@@ -6,8 +6,6 @@ import html
 import re
 from pathlib import Path
 
-import pytest
-
 from orchestrator.adapters.templates import read_templates
 from orchestrator.core.report.pages import HTML, page
 from tests.support import builders
@@ -21,8 +19,6 @@ FRAME = """<!doctype html><title>not loaded</title>
     document.title = [shown.scrollWidth, shown.querySelectorAll('svg rect').length].join(' ')"></iframe>
 """
 """The page on a narrow screen; its title tells how wide the page is, and how many bars it draws."""
-
-pytestmark = pytest.mark.slow
 
 
 def test_report_fits_on_a_narrow_screen(tmp_path: Path) -> None:

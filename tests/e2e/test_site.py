@@ -6,12 +6,9 @@ import subprocess
 import sys
 from pathlib import Path
 
-import pytest
-
 from tools.docs.markdown import ALL_PAGES, ROOT, name_of
 
 
-@pytest.mark.slow
 def test_site_has_every_page(tmp_path: Path) -> None:
     command = ["-m", "sphinx", "-q", "-W", "-c", "tools/docs/site", ".", str(tmp_path)]
     subprocess.run([sys.executable, *command], cwd=ROOT, check=True)

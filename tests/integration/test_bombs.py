@@ -60,7 +60,6 @@ def test_only_the_last_page_is_short() -> None:
     refuse_endless(Page((KEY,), 1, None, 1), PAGE_KEYS)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("name", BOMBS)
 def test_heaviest_answer_keeps_the_laptop_below_150_mb(name: str) -> None:
     peak_bytes = int(subprocess.check_output([sys.executable, "-m", "tests.integration.bombs", name]))

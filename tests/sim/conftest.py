@@ -1,18 +1,10 @@
-"""Fixtures: the real sshd of the contract tests, the choice of points; and a summary that counts the mistakes."""
+"""The choice of points at which a fault is simulated, and a summary that counts the mistakes."""
 
 from collections.abc import Callable, Sequence
 
 import pytest
 
-from tests.integration.ssh.conftest import public_folder, sshd
-
-__all__ = ["public_folder", "sshd"]
-
 Some = Callable[[Sequence[int], int, int], Sequence[int]]
-
-
-def pytest_addoption(parser: pytest.Parser) -> None:
-    parser.addoption("--all-points", action="store_true", help="interrupt an undo everywhere, with every fate")
 
 
 @pytest.fixture

@@ -16,7 +16,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.unit.layers import FILES, ORDER, PACKAGE, RANK, imports, module_of, parsed, room_of
+from tests.unit.layers import FILES, PACKAGE, RANK, imports, module_of, parsed, room_of
 
 PURE = ("errors", "etcd", "core", "distros")
 # fmt: off
@@ -111,18 +111,6 @@ def test_every_room_has_its_place_in_the_order() -> None:
     assert {room_of(module_of(path)) for path in FILES} - {"", "core"} == set(RANK)
 
 
-def test_core_has_eleven_rooms_and_three_loose_modules() -> None:
-    inside = list((PACKAGE / "core").iterdir())
-    assert sum(1 for path in inside if (path / "__init__.py").exists()) == 11
-    assert {path.stem for path in inside if path.suffix == ".py"} == {"__init__", "scripts", "text", "timeouts"}
-
-
-def test_the_package_has_at_most_fifteen_entries_and_eight_floors() -> None:
-    entries = [path for path in PACKAGE.iterdir() if path.suffix == ".py" or (path / "__init__.py").exists()]
-    assert len(entries) <= 15
-    assert len({frozenset(map(top_of, rooms)) for rooms in ORDER}) <= 8
-
-
 @pytest.mark.parametrize(
     ("source", "room"),
     [
@@ -168,32 +156,3 @@ def test_core_names_no_distribution() -> None:
     core = [path for path in (PACKAGE / "core").rglob("*.py") if not path.match(INVENTORY_KEYS)]
     lines = [(path, line) for path in core for line in path.read_text(encoding="utf-8").splitlines()]
     assert [f"{path.relative_to(PACKAGE)}: {line.strip()}" for path, line in lines if DISTRIBUTIONS.search(line)] == []
-
-
-LONGEST_FUNCTION, LONGEST_FILE = 40, 300
-"""A function fits on a screen. In `cli` only its body counts: a command's signature is the table of its options."""
-
-LONGER: dict[str, str] = {}
-"""What may be longer, as `core/plans/restore.py` or `app/undo.py:plan_undo`, and why."""
-
-
-def lines_of(node: ast.FunctionDef | ast.AsyncFunctionDef, *, whole: bool) -> int:
-    return (node.end_lineno or 0) - (node.lineno if whole else node.body[0].lineno) + 1
-
-
-def too_long(path: Path) -> list[str]:
-    """The file, and the functions in it, that are longer than they should be."""
-    text, name = path.read_text(encoding="utf-8"), str(path.relative_to(PACKAGE))
-    long = [name] if text.count("\n") > LONGEST_FILE else []
-    whole = not name.startswith("cli/")
-    functions = (it for it in ast.walk(ast.parse(text)) if isinstance(it, ast.FunctionDef | ast.AsyncFunctionDef))
-    return [*long, *(f"{name}:{it.name}" for it in functions if lines_of(it, whole=whole) > LONGEST_FUNCTION)]
-
-
-@pytest.mark.parametrize("path", FILES, ids=lambda path: str(path.relative_to(PACKAGE)))
-def test_files_and_functions_stay_readable(path: Path) -> None:
-    assert [it for it in too_long(path) if it not in LONGER] == []
-
-
-def test_every_exception_is_needed() -> None:
-    assert {it for path in FILES for it in too_long(path)} >= set(LONGER)

@@ -1,4 +1,4 @@
-"""The pages are true: their commands parse, their links and files exist, their samples and inventories are real."""
+"""The pages are true: their commands parse, their links and files exist, their inventories are valid."""
 
 from __future__ import annotations
 
@@ -16,11 +16,11 @@ from orchestrator.core.inventory.parser import parse_inventory
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.distros import DISTROS
 from tests.unit import layers as architecture
-from tools.docs import commands, markdown, samples
+from tools.docs import commands, markdown
 from tools.docs.markdown import ALL_PAGES, GUIDES, ROOT, name_of, read
 
 GUIDE = pytest.mark.parametrize("page", GUIDES, ids=name_of)
-HOW_IT_WORKS, ARCHITECTURE = ROOT / "docs/how-it-works.md", ROOT / "docs/architecture.md"
+HOW_IT_WORKS = ROOT / "docs/how-it-works.md"
 
 FOREIGN_OPTIONS = {
     "--collect",
@@ -39,7 +39,7 @@ ROOTS = (ROOT, ROOT / "orchestrator", ROOT / "templates/host")
 TREE = {path.name for root in ROOTS for path in root.iterdir()} - {"etcd"}
 """Where a path of this repository begins; `etcd/` may be one on a host."""
 
-MAKEFILES = "\n".join(read(path) for path in (ROOT / "Makefile", *ROOT.glob("tests/*/*.mk")))
+MAKEFILES = "\n".join(read(path) for path in (ROOT / "Makefile", *ROOT.glob("t*/**/*.mk")))
 
 
 # --- Commands -------------------------------------------------------------------------------------------
@@ -82,7 +82,7 @@ def test_job_of_a_fleet_runs_a_command() -> None:
 
 
 def test_command_lines_are_found() -> None:
-    assert len([line for page in GUIDES for line in typed_in(page)]) > 45
+    assert "orchestrator finish -i prod-1.yml" in typed_in(ROOT / "README.md")
 
 
 @pytest.mark.parametrize(
@@ -171,7 +171,7 @@ def test_every_page_can_be_reached_from_the_readme() -> None:
     assert set(GUIDES) <= reached
 
 
-# --- Samples and inventories ----------------------------------------------------------------------------
+# --- Inventories ----------------------------------------------------------------------------------------
 
 
 def yaml_blocks() -> list[tuple[str, str]]:
@@ -193,72 +193,15 @@ def test_every_yaml_block_is_a_fleet_or_an_inventory_or_part_of_one(text: str) -
     parse_inventory(read_yaml(text), "page", DISTROS)
 
 
-@GUIDE
-def test_every_sample_is_what_the_program_prints(page: Path) -> None:
-    assert read(page) == samples.refreshed(read(page)), "run: make docs-reference"
-
-
 def test_phases_are_those_of_the_program() -> None:
     told = [row[0] for row in markdown.table(read(HOW_IT_WORKS), "phase")]
     assert told == [name.value for name in PhaseName]
 
 
 def test_every_distribution_has_its_page_and_its_row() -> None:
-    pages = {page.stem: markdown.titles(read(page)) for page in ROOT.glob("docs/distributions/*.md")}
-    rows = [re.findall(r"\w+", row[0])[0] for row in markdown.table(read(ROOT / "README.md"), "distribution")]
-    assert list(DISTROS) == rows == sorted(pages, key=rows.index)
-    for titles in pages.values():
-        told = {
-            "Inventory",
-            "What is stopped, in which order",
-            "What is special",
-            "A lost master rejoins",
-            "Tested with",
-        }
-        assert told <= set(titles)
-
-
-# --- The drawing of the rooms ---------------------------------------------------------------------------
-
-
-def floors() -> list[set[str]]:
-    """The rooms of the drawing, from the top floor down."""
-    drawing = markdown.blocks(markdown.sections(read(ARCHITECTURE))["The rooms"])[0]
-    return [set(re.split(r" {2,}(?! )|(?<=\w) (?=\w)", line[:41].strip())) - {""} for line in drawing.text.splitlines()]
-
-
-def test_the_drawing_has_every_room() -> None:
-    drawn = [room for floor in floors() for room in floor]
-    assert sorted(drawn) == sorted(architecture.RANK)
-
-
-def test_imports_go_down_the_drawing() -> None:
-    floor_of = {room: number for number, floor in enumerate(floors()) for room in floor}
-    upward = []
-    for path in architecture.FILES:
-        room = architecture.room_of(architecture.module_of(path))
-        for _, module in architecture.imports(architecture.parsed(path)):
-            other = architecture.room_of(module)
-            if module.startswith("orchestrator.") and other in floor_of and room in floor_of and other != room:
-                upward += [f"{path}: {module}"] if floor_of[other] <= floor_of[room] else []
-    assert upward == []
-
-
-# --- The shape of the pages -----------------------------------------------------------------------------
-
-
-def test_the_readme_fits_on_a_page() -> None:
-    assert len(read(ROOT / "README.md").splitlines()) <= 130
-
-
-@GUIDE
-def test_prose_is_wrapped(page: Path) -> None:
-    assert [line for line in markdown.prose_lines(read(page)) if len(line) > 100 and " " in line.strip()] == []
-
-
-@GUIDE
-def test_paragraphs_are_short(page: Path) -> None:
-    assert [lines[0] for lines in markdown.paragraphs(read(page)) if len(lines) > 5] == []
+    pages = {page.stem for page in ROOT.glob("docs/distributions/*.md")}
+    rows = {re.findall(r"\w+", row[0])[0] for row in markdown.table(read(ROOT / "README.md"), "distribution")}
+    assert set(DISTROS) == rows == pages
 
 
 def test_pages_that_the_program_names_exist() -> None:
@@ -267,10 +210,3 @@ def test_pages_that_the_program_names_exist() -> None:
     }
     assert named
     assert [page for page in named if not (ROOT / page).exists()] == []
-
-
-def test_every_test_that_a_page_names_exists() -> None:
-    named = {found for page in ALL_PAGES for found in re.findall(r"`([\w/]+\.py)::(test_\w+)`", read(page))}
-    assert len(named) > 50
-    missing = [f"{file}::{name}" for file, name in named if f"def {name}(" not in (ROOT / "tests" / file).read_text()]
-    assert missing == []

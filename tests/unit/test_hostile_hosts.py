@@ -52,7 +52,6 @@ def test_hostile_words_raise_no_foreign_error(name: str, text: str) -> None:
     PARSERS[name].call(text)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("name", PARSERS)
 def test_long_words_take_no_long_time(name: str) -> None:
     for word in WORDS:

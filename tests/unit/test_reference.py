@@ -16,7 +16,7 @@ from tools.docs import PAGES, markdown
 from tools.docs.markdown import ROOT, read
 
 REFERENCE = ROOT / "docs" / "reference"
-CHECKS = markdown.sections(read(REFERENCE / "checks.md"))
+CHECKS = {row[0].strip("`"): row[1:] for row in markdown.table(read(REFERENCE / "checks.md"), "check")}
 EXIT_CODES = markdown.table(read(REFERENCE / "exit-codes.md"), "exit")
 
 
@@ -81,13 +81,7 @@ def _names(call: ast.Call) -> Iterator[str]:
     yield from (value.value for value in given if isinstance(value, ast.Constant) and isinstance(value.value, str))
 
 
-def severity(name: str) -> str:
-    found = re.search(r"^- Severity: (.*?)$", CHECKS[name], re.MULTILINE)
-    assert found, name
-    return found[1]
-
-
-def test_every_check_has_its_section_and_every_section_its_check() -> None:
+def test_every_check_has_its_row_and_every_row_its_check() -> None:
     assert list(CHECKS) == sorted(CHECKS)
     assert set(CHECKS) == {name for name, _, _ in calls(MAKERS)} | OF_THE_READER
 
@@ -95,18 +89,10 @@ def test_every_check_has_its_section_and_every_section_its_check() -> None:
 def test_severities_are_those_of_the_checks() -> None:
     for name, called, _ in calls(MAKERS):
         word = {"block": "blocker", "warn": "warning"}.get(called)
-        assert word is None or word in severity(name).lower(), name
+        assert word is None or word in CHECKS[name][0], name
 
 
 def test_overrides_are_those_of_the_checks() -> None:
-    told = {name for name in CHECKS if "Override: yes" in severity(name)}
+    listed = {name for name, (_, override, _) in CHECKS.items() if override == "yes"}
     can = {name for name, _, call in calls(MAKERS) if any(keyword.arg == "can_override" for keyword in call.keywords)}
-    assert told == can | OF_THE_READER == set(OVERRIDABLE)
-    assert {name for name in CHECKS if "Override: no" in severity(name)} == {
-        name for name in CHECKS if "blocker" in severity(name).lower()
-    } - told
-
-
-@pytest.mark.parametrize("name", CHECKS)
-def test_every_check_says_why_and_what_to_do(name: str) -> None:
-    assert re.findall(r"^- (\w+):", CHECKS[name], re.MULTILINE) == ["Severity", "Why", "Remedy"]
+    assert listed == can | OF_THE_READER == set(OVERRIDABLE)

@@ -1,11 +1,7 @@
-"""`make docs-reference`: write the generated pages of docs/reference/, and refresh the samples of output."""
+"""`make docs-reference`: write the generated pages of docs/reference/."""
 
-from __future__ import annotations
-
-from tools.docs import PAGES, samples
+from tools.docs import PAGES
 
 for path, page in PAGES.items():
-    path.parent.mkdir(parents=True, exist_ok=True)
     path.write_text(page(), encoding="utf-8")
     print(path)
-samples.refresh()

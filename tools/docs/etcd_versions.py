@@ -26,9 +26,9 @@ changes, it blocks what does not work.
 SNAPSHOT = """
 ## Which etcd serves which snapshot
 
-"No" means that etcd ends at its start: [refused-version](checks.md#refused-version). "Override"
+"No" means that etcd ends at its start: [refused-version](checks.md). "Override"
 means that it serves the data, but that etcd's own rules do not allow the step back:
-[newer-version](checks.md#newer-version).
+[newer-version](checks.md).
 
 """
 
@@ -47,7 +47,7 @@ same HashKV. An etcd of 3.6 or later finds no other member after a restore by et
 
 TAIL = """
 Without the bump, clients that did not notice the outage miss changes until they restart. One master
-without it means that no master does it: [no-bump](checks.md#no-bump). `--etcdutl FILE` sends one
+without it means that no master does it: [no-bump](checks.md). `--etcdutl FILE` sends one
 tool to all masters.
 
 ## What differs between versions

@@ -1,4 +1,4 @@
-"""What the tests read from the pages: blocks, inline code, prose, titles, links."""
+"""What the tests read from the pages: blocks, inline code, titles, links."""
 
 from __future__ import annotations
 
@@ -8,19 +8,10 @@ from dataclasses import dataclass
 from pathlib import Path
 
 ROOT = Path(__file__).parents[2]
-GUIDES = sorted(
-    path
-    for path in (ROOT / "README.md", ROOT / "CONTRIBUTING.md", *ROOT.glob("docs/**/*.md"))
-    if "evidence" not in path.parts
-)
+GUIDES = sorted((ROOT / "README.md", ROOT / "CONTRIBUTING.md", ROOT / "tests/README.md", *ROOT.glob("docs/**/*.md")))
 """The pages that people write, and the generated reference."""
 
-ALL_PAGES = [
-    *GUIDES,
-    ROOT / "CHANGELOG.md",
-    *sorted(ROOT.glob("docs/evidence/*.md")),
-    ROOT / "tests/standins/README.md",
-]
+ALL_PAGES = [*GUIDES, ROOT / "CHANGELOG.md", ROOT / "tests/standins/README.md"]
 
 _FENCED = re.compile(r"^( *)```(\w*)\n(.*?)^\1```$", re.MULTILINE | re.DOTALL)
 _INDENTED = re.compile(r"^ {4,}(\S.*)$", re.MULTILINE)
@@ -62,25 +53,6 @@ def command_lines(text: str) -> Iterator[str]:
 
 def inline_codes(text: str) -> list[str]:
     return [re.sub(r"\s+", " ", code) for code in re.findall(r"(?<!`)`([^`]+)`(?!`)", without_blocks(text))]
-
-
-def prose_lines(text: str) -> Iterator[str]:
-    """Lines that are no table, no code, no title and no comment."""
-    for line in without_blocks(text).splitlines():
-        if line.strip() and not line.startswith(("|", "#", "<!--")) and not re.match(r" {4,}\S", line):
-            yield line
-
-
-def paragraphs(text: str) -> Iterator[list[str]]:
-    """Paragraphs of prose; each item of a list is one."""
-    found: list[str] = []
-    for line in (*without_blocks(text).splitlines(), ""):
-        if not line.strip() or line.startswith(("|", "#")) or re.match(r" *([-*]|\d+\.) ", line):
-            if found:
-                yield found
-            found = []
-        if line.strip() and not line.startswith(("|", "#")):
-            found.append(line)
 
 
 def titles(text: str) -> list[str]:

@@ -108,7 +108,6 @@ def main(folders: Sequence[str]) -> int:
         (page,) = demo.glob("laptop/newcomer/state/orchestrator/*/*/report.html")
         draw(page.parent)
         shutil.rmtree(demo)
-    chromium(ROOT / "build/site/docs/restore.html", "--window-size=1100,520", f"--screenshot={PICTURES / 'site.png'}")
     large = [path.name for path in PICTURES.iterdir() if path.stat().st_size > MOST_BYTES]
     if large:
         print(f"error: larger than {MOST_BYTES} bytes: {', '.join(large)}", file=sys.stderr)

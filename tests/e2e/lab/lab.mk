@@ -14,5 +14,5 @@ test-faults: $(VENV_READY)
 	$(PYTEST) -m faults tests/e2e/lab
 
 # Every documented path, each end to end: the manual restore, backups, schedules, other distributions.
-test-paths: $(VENV_READY) packages
+test-paths: e2e-prepare $(VENV_READY)
 	$(PYTEST) -m paths --durations=0 --durations-min=5 tests/e2e/lab

@@ -20,8 +20,6 @@ from tests.e2e.lab.systemd import BY_FILE, DATA, MEMBER, UNITS, WAL, Systemd, sn
 from tests.e2e.lab.truth import STATE
 from tests.support.snapshots import PREFIX, tools_of
 
-pytestmark = pytest.mark.paths
-
 LATER = f"{PREFIX}configmaps/namespace-later/"
 
 
@@ -119,6 +117,7 @@ def test_restored_after_the_laptop_died_and_a_master_rebooted_then_rolled_back(
         assert lab.exec(master.name, ["sh", "-c", f"find {DATA} -name '*kr-*'"]) == ""
 
 
+@pytest.mark.paths
 def test_the_etcd_of_debian_is_restored_by_its_own_tool(
     turned: Systemd, laptop: Laptop, other_laptop: Laptop, tmp_path: Path
 ) -> None:
@@ -143,6 +142,7 @@ def test_the_etcd_of_debian_is_restored_by_its_own_tool(
     assert finished.code == 0, finished
 
 
+@pytest.mark.paths
 def test_a_single_member_as_debians_package_leaves_it(turned: Systemd, laptop: Laptop, tmp_path: Path) -> None:
     """It has no settings but its name and its folder: etcd listens on localhost, without TLS."""
     lab, name = turned.lab, MASTERS[0].name
@@ -163,6 +163,7 @@ def test_a_single_member_as_debians_package_leaves_it(turned: Systemd, laptop: L
 
 
 @pytest.mark.parametrize(("server", "tool"), [("3.6.16", "3.7.3"), ("3.7.3", "3.5.16")])
+@pytest.mark.paths
 def test_etcd_is_restored_by_a_tool_of_another_version(
     turned: Systemd, laptop: Laptop, tmp_path: Path, server: str, tool: str
 ) -> None:
@@ -174,6 +175,7 @@ def test_etcd_is_restored_by_a_tool_of_another_version(
     is_restored(turned, restored.out)
 
 
+@pytest.mark.paths
 def test_tool_without_the_bump_on_one_master_is_named(turned: Systemd, laptop: Laptop, tmp_path: Path) -> None:
     """A dead cluster, too, tells its versions: by the programs on its hosts."""
     lab, tools = turned.lab, tools_of("3.6.16")
@@ -188,6 +190,7 @@ def test_tool_without_the_bump_on_one_master_is_named(turned: Systemd, laptop: L
         assert findings.get(found) == odd, checked.out
 
 
+@pytest.mark.paths
 def test_api_servers_on_hosts_of_their_own_are_down_with_the_masters(
     apart: Systemd, laptop: Laptop, other_laptop: Laptop, tmp_path: Path
 ) -> None:
@@ -215,6 +218,7 @@ def test_api_servers_on_hosts_of_their_own_are_down_with_the_masters(
             assert apart.is_ready(host)
 
 
+@pytest.mark.paths
 def test_two_of_three_are_lost_without_a_backup(
     cluster: Systemd, laptop: Laptop, other_laptop: Laptop, tmp_path: Path
 ) -> None:
@@ -247,6 +251,7 @@ def test_two_of_three_are_lost_without_a_backup(
     assert lab.range(key, lost[1].name) == {key: b"written last"}
 
 
+@pytest.mark.paths
 def test_member_with_initial_cluster_state_new_rejoins(cluster: Systemd, laptop: Laptop, other_laptop: Laptop) -> None:
     """Its log has a separate folder. The join is interrupted: the laptop dies, and the master reboots."""
     lab, failed = cluster.lab, BY_FILE
@@ -281,6 +286,7 @@ def test_member_with_initial_cluster_state_new_rejoins(cluster: Systemd, laptop:
     assert lab.exec(failed.name, ["sh", "-c", f"find {DATA} {STATE} -name '*kr-*'"]) == ""
 
 
+@pytest.mark.paths
 def test_an_unlocked_reinit_leaves_no_log_of_its_own(cluster: Systemd, laptop: Laptop, other_laptop: Laptop) -> None:
     """The laptop dies while the member joins, and the master reboots. The old data stays; another run continues."""
     lab, failed = cluster.lab, BY_FILE

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import os
-import time
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -12,20 +10,7 @@ import pytest
 from tests.e2e.lab.commands import LabError
 from tests.e2e.lab.laptop import Laptop
 from tests.e2e.real.cluster import Real
-from tests.e2e.real.page import record_tests
 from tests.e2e.real.scene import Scene
-
-_BEGAN_S = time.monotonic()
-
-
-def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter, config: pytest.Config) -> None:
-    """With RECORD=1, writes how the tests ended into docs/evidence/real.md. Disasters have a page of their own."""
-    if os.environ.get("RECORD") and not any("disasters" in it for it in config.args):
-        ends = {end: len(terminalreporter.getreports(end)) for end in ("passed", "failed", "error")}
-        passed = f"{ends['passed']} of {sum(ends.values())}"
-        real = Real.from_environment()
-        took = f"{(time.monotonic() - _BEGAN_S) / 60:.0f} min"
-        record_tests(real.layout.name, real.versions.kubernetes, real.versions.etcd, (passed, took))
 
 
 @pytest.fixture(scope="session")

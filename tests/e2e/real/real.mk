@@ -4,12 +4,11 @@
 # beside the default.
 REAL_CHOICE = LAYOUT=$(LAYOUT) KUBERNETES=$(KUBERNETES) ETCD=$(ETCD)
 
-.PHONY: real-up real-down real-test real-kublr real-chaos test-disasters
+.PHONY: real-up real-down real-test real-kubeadm real-kublr real-external-etcd real-chaos test-disasters
 real-up real-down: $(VENV_READY)
 	@$(REAL_CHOICE) .venv/bin/python -m tests.e2e.real $(@:real-%=%)
 
 # On a cluster that is brought up for it; one that was up before stays up. ALL=1: each layout in each pair of versions.
-# RECORD=1 writes how it ended into docs/evidence/real.md.
 real-test: $(VENV_READY)
 ifneq ($(ALL),)
 	for layout in kubeadm kublr hybrid hybrid-apart hybrid-docker; do for versions in '' newest; do \
@@ -19,16 +18,21 @@ else
 	$(REAL_CHOICE) $(PYTEST) --durations=0 --durations-min=5 tests/e2e/real/test_*.py
 endif
 
-# Kublr's layout on containerd: both strategies, rollback, abort, join and a schedule.
-real-kublr: LAYOUT = kublr
-real-kublr: $(VENV_READY)
-	$(REAL_CHOICE) $(PYTEST) --durations=0 --durations-min=5 tests/e2e/real/kublr
+# What `make e2e` runs of each layout.
+real-kubeadm: $(VENV_READY)
+	LAYOUT=kubeadm $(PYTEST) --durations=0 --durations-min=5 -m 'not soak' tests/e2e/real/test_*.py
 
-# All masters destroyed; one of three left; no quorum and no backup. RECORD=1 writes docs/evidence/disasters.md.
-test-disasters: $(VENV_READY) packages
+real-kublr: $(VENV_READY)
+	LAYOUT=kublr $(PYTEST) --durations=0 --durations-min=5 tests/e2e/real/kublr tests/e2e/real/test_init.py
+
+real-external-etcd: $(VENV_READY)
+	LAYOUT=hybrid $(PYTEST) --durations=0 --durations-min=5 tests/e2e/real/test_round.py
+
+# All masters destroyed; one of three left; no quorum and no backup.
+test-disasters: e2e-prepare $(VENV_READY)
 	$(REAL_CHOICE) $(PYTEST) --durations=0 --durations-min=5 tests/e2e/real/disasters
 
-# Restores while hosts and the laptop fail, from SEED; goes on where docs/evidence/real.md ends.
+# Restores while hosts and the laptop fail, from SEED.
 real-chaos: RUNS = 30
 real-chaos: SEED = 1
 real-chaos: $(VENV_READY)

@@ -8,6 +8,8 @@ import time
 from collections.abc import Sequence
 from pathlib import Path
 
+import pytest
+
 from tests.e2e.lab.commands import each
 from tests.e2e.lab.laptop import Laptop
 from tests.e2e.real.onlookers import outlived
@@ -27,6 +29,7 @@ def test_restore_and_its_rollback_are_resumed_from_empty_homes(scene: Scene, tmp
     assert outlived(scene.real) == []
 
 
+@pytest.mark.soak
 def test_aborted_restore_leaves_everything_as_before(scene: Scene, laptop: Laptop, tmp_path: Path) -> None:
     scene.dies_at("commit", laptop, *scene.restore)
     aborted = Laptop(tmp_path / "other", None).run("abort", *scene.confirmed)
@@ -35,6 +38,7 @@ def test_aborted_restore_leaves_everything_as_before(scene: Scene, laptop: Lapto
     assert outlived(scene.real) == []
 
 
+@pytest.mark.soak
 def test_leader_without_data_is_reinitialized(scene: Scene, laptop: Laptop) -> None:
     leader = scene.real.leader()
     scene.real.destroy_data(leader)
@@ -64,6 +68,7 @@ def test_restore_after_two_of_three_lost_their_data(scene: Scene, laptop: Laptop
     scene.ends_with_new_containers(began_s)
 
 
+@pytest.mark.soak
 def test_restore_outlives_a_master_that_loses_power(scene: Scene, laptop: Laptop, tmp_path: Path) -> None:
     """Without a bump: every container ends."""
     victim, began_s = scene.real.hosts.masters[1].name, time.time()

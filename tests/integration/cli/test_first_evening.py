@@ -133,7 +133,6 @@ def test_a_mistake_is_told_in_two_lines(line: str, code: int, error: str, follow
     assert ended.line("error").startswith(error), ended
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("path", "ending"), [(" ".join(path), end) for (path, _), end in zip(commands(), cycle(ENDS))])
 def test_a_reader_that_leaves_or_a_closed_stream_changes_no_exit_code(path: str, ending: str, folder: Path) -> None:
     """Here with a failure, which every command has. One command after the other takes the next ending."""

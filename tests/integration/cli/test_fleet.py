@@ -98,7 +98,6 @@ def test_two_values_of_one_label_are_refused(snapshot: Path, tmp_path: Path) -> 
     assert (ended.returncode, "no cluster has both" in ended.stderr) == (64, True)
 
 
-@pytest.mark.slow
 def test_hung_cluster_ends_at_its_limit(snapshot: Path, tmp_path: Path) -> None:
     file, home = make_fleet(tmp_path / "fleet", ("hung",), snapshot), tmp_path / "home"
     hang(file, "hung")
@@ -109,7 +108,6 @@ def test_hung_cluster_ends_at_its_limit(snapshot: Path, tmp_path: Path) -> None:
     assert left(home) == []
 
 
-@pytest.mark.slow
 def test_backups_are_rehearsed_with_etcd(snapshot: Path, tmp_path: Path) -> None:
     file, home = make_fleet(tmp_path / "fleet", ("a", "b"), snapshot), tmp_path / "home"
     words = argv("rehearse", file, "--etcd", snapshots.BINARIES, "--quiet")
@@ -123,7 +121,6 @@ def test_backups_are_rehearsed_with_etcd(snapshot: Path, tmp_path: Path) -> None
     assert left(home) == []
 
 
-@pytest.mark.slow
 def test_ctrl_c_leaves_nothing(snapshot: Path, tmp_path: Path) -> None:
     file, home = make_fleet(tmp_path / "fleet", ("hung",), snapshot), tmp_path / "home"
     hang(file, "hung")
@@ -136,7 +133,6 @@ def test_ctrl_c_leaves_nothing(snapshot: Path, tmp_path: Path) -> None:
     assert left(home) == []
 
 
-@pytest.mark.slow
 def test_hosts_that_do_not_answer_are_told(snapshot: Path, tmp_path: Path) -> None:
     file = make_fleet(tmp_path / "fleet", ("a",), snapshot)
     ended = subprocess.run(argv("check", file, "--quiet"), capture_output=True, text=True, check=False)

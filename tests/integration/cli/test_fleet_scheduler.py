@@ -52,7 +52,6 @@ def scheduler(fleet: Path, tmp_path: Path) -> Iterator[Scheduler]:
         yield found
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("action", "words"), [("verify", ()), ("rehearse", ("--etcd", snapshots.BINARIES))])
 def test_a_lost_worker_costs_no_cluster(
     action: str, words: tuple[str | Path, ...], fleet: Path, scheduler: Scheduler, tmp_path: Path
@@ -69,7 +68,6 @@ def test_a_lost_worker_costs_no_cluster(
     wait_until(lambda: left(tmp_path / "home") == [])
 
 
-@pytest.mark.slow
 def test_zone_chooses_the_worker(fleet: Path, tmp_path: Path) -> None:
     folder = tmp_path / "fleet"
     shutil.copytree(fleet.parent, folder, copy_function=os.link)

@@ -25,10 +25,6 @@ def listens(family: socket.AddressFamily, address: str, pattern_for: tuple[str, 
     return re.search(rf"^ *[0-9]+: ({pattern}) [0-9A-F]+:[0-9A-F]+ 0A ", table, re.MULTILINE) is not None
 
 
-def has_ipv6() -> bool:
-    return Path("/proc/net/if_inet6").exists() and "lo" in Path("/proc/net/if_inet6").read_text()
-
-
 @pytest.mark.parametrize(
     ("address", "asked"),
     [
@@ -46,7 +42,6 @@ def test_a_socket_of_another_address_is_none_of_ours() -> None:
     assert not listens(socket.AF_INET, "127.0.0.42", ("127.0.0.1", None))
 
 
-@pytest.mark.skipif(not has_ipv6(), reason="this kernel has no IPv6")
 @pytest.mark.parametrize(
     ("address", "asked"), [("::1", "::1"), ("::", "fd00::11"), ("::", "10.20.0.11"), ("::ffff:127.0.0.1", "127.0.0.1")]
 )

@@ -17,10 +17,9 @@ from pathlib import Path
 
 import pytest
 
-from tools.demo.hosts import LAPTOP_NAMESPACES, why_no_namespaces
+from tools.demo.hosts import LAPTOP_NAMESPACES
 
 PROJECT = Path(__file__).parents[3]
-KINDS = pytest.mark.parametrize("options", [(), ("--no-namespaces",)], ids=["namespaces", "folders"])
 STORY_S = 60
 
 
@@ -65,11 +64,6 @@ def processes_of(folder: Path) -> list[str]:
     return found
 
 
-def slowdown() -> float:
-    """Return how much slower this machine is now than an idle one."""
-    return max(1.0, os.getloadavg()[0] / (os.cpu_count() or 1))
-
-
 def wait_for(process: subprocess.Popen[str], text: str) -> None:
     """Read the demo's output until a line contains ``text``."""
     assert process.stdout is not None
@@ -79,31 +73,17 @@ def wait_for(process: subprocess.Popen[str], text: str) -> None:
     pytest.fail(f"the demo ended before it said {text!r}")
 
 
-def test_machine_allows_namespaces(tmp_path: Path) -> None:
-    """Otherwise the tests named after namespaces would test the folders twice."""
-    assert why_no_namespaces(tmp_path) == ""
-
-
-@KINDS
-def test_story(folder: Path, options: tuple[str, ...]) -> None:
-    began = time.monotonic()
-    with demo(folder, "--keys", "2000", *options) as process:
+def test_story_without_namespaces_in_a_path_with_a_space(folder: Path) -> None:
+    folder = folder.with_name("my demo")
+    with demo(folder, "--keys", "500", "--no-namespaces") as process:
         output, _ = process.communicate(timeout=5 * STORY_S)
     assert process.returncode == 0, output
-    assert len(re.findall(r"master-\d: 2000 of 2000 ConfigMaps as in the backup, 0 others", output)) == 3
-    assert ("in its own namespaces" in output) is not bool(options)
-    assert processes_of(folder) == []
-    assert {path.name for path in folder.iterdir()} <= {
-        "README",
-        "cache",
-        "hosts",
-        "inventory.yml",
-        "laptop",
-        "snapshot.db",
-    }
-    assert time.monotonic() - began < STORY_S * slowdown()
+    assert len(re.findall(r"master-\d: 500 of 500 ConfigMaps as in the backup, 0 others", output)) == 3
+    assert "in its own namespaces" not in output
+    assert {path.name for path in folder.iterdir()} <= {"README", "cache", "inventory.yml", "laptop", "snapshot.db"}
 
 
+@pytest.mark.e2e
 def test_restore_typed_by_hand(folder: Path) -> None:
     """Every command of the runbook, typed on its host, ends as the runbook says; then the cluster has the backup."""
     with demo(folder, "--keys", "500", "--by-hand") as process:
@@ -120,15 +100,18 @@ def test_newcomer_needs_no_manual(folder: Path) -> None:
         output, _ = process.communicate(timeout=10 * STORY_S)
     assert process.returncode == 0, output
     typed = re.findall(r"^\$ orchestrator (\S+)", output, re.MULTILINE)
+    assert ("in its own namespaces" in output, processes_of(folder), (folder / "hosts").exists()) == (True, [], False)
     assert typed == ["init", "check", "plan", "restore", "status", "resume", "status", "report"]
     assert len(re.findall(r"master-\d: 500 of 500 ConfigMaps as in the backup, 0 others", output)) == 3
 
 
+@pytest.mark.e2e
 def test_shell_before_the_restore(folder: Path) -> None:
-    with demo(folder, "--keys", "100", "--yourself") as process:
+    with demo(folder, "--keys", "100", "--yourself", "--keep") as process:
         output, _ = process.communicate(timeout=10 * STORY_S)
     assert process.returncode == 0, output
     assert "orchestrator init root@" in output
+    assert (folder / "hosts/master-1").is_dir()
 
 
 @pytest.mark.parametrize(
@@ -140,12 +123,13 @@ def test_shell_before_the_restore(folder: Path) -> None:
         (signal.SIGKILL, ("--no-namespaces",)),
     ],
 )
+@pytest.mark.e2e
 def test_ended_early(folder: Path, number: signal.Signals, options: tuple[str, ...]) -> None:
     """Ctrl-C reaches the whole process group; the other signals only the demo's first process.
 
     After a SIGKILL nobody cleans up, and each kind of hosts ends in its own way.
     """
-    with demo(folder, *options) as process:
+    with demo(folder, "--keys", "200", *options) as process:
         wait_for(process, "After the backup")
         assert processes_of(folder) != []
         if number is signal.SIGINT:

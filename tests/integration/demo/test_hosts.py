@@ -17,6 +17,8 @@ from tools.demo.host.sshd import MAX_SESSIONS
 from tools.demo.host_files import DATA
 from tools.demo.hosts import Folders, Host
 
+pytestmark = pytest.mark.e2e
+
 # Differs from the demo's own addresses and from those of other processes of these tests, which may run at the same
 # time.
 SUBNET = f"127.77.{1 + int(os.environ.get('PYTEST_XDIST_WORKER', 'gw0').removeprefix('gw'))}"

@@ -16,10 +16,7 @@ def snapshot_path(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return snapshots.make_snapshot(folder, keys=KEYS, value_bytes=VALUE_BYTES)
 
 
-OTHERS = [pytest.param(version, marks=pytest.mark.slow) for version in snapshots.VERSIONS]
-
-
-@pytest.fixture(scope="package", params=[snapshots.OWN_VERSION, *OTHERS])
+@pytest.fixture(scope="package", params=[snapshots.OWN_VERSION, *snapshots.VERSIONS])
 def version(request: pytest.FixtureRequest) -> str:
     """Each version of etcd in turn."""
     return str(request.param)

@@ -101,6 +101,7 @@ def test_counts_of_leases_users_and_roles(sample: Sample) -> None:
     assert not details.auth_enabled
 
 
+@pytest.mark.e2e
 def test_bumped_hash_equals_restored_members_answer(sample: Sample, able: Tools, tmp_path: Path) -> None:
     (member,) = snapshots.members("bumped")
     flags = (f"--bump-revision={BUMP}", "--mark-compacted")

@@ -18,6 +18,8 @@ from orchestrator.etcd.snapshot import SnapshotFacts
 from tests.support import snapshots
 from tests.support.snapshots import VERSIONS, EtcdEndedError, Member, put, request, tools_of
 
+pytestmark = pytest.mark.soak
+
 TOKEN = "versions"
 DOWNGRADES = {"3.5.16": "3.4.0", "3.6.16": "3.5.0", "3.7.3": "3.6.0"}
 
@@ -110,7 +112,6 @@ def seen(snapshot: Path, facts: SnapshotFacts, folder: Path, tool: str, server: 
         return "it does not start"
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("written", "tool", "server"), list(product(VERSIONS, repeat=3)))
 def test_rules_are_true(saved: Saved, tmp_path: Path, written: str, tool: str, server: str) -> None:
     snapshot = saved.of(written)
@@ -118,7 +119,6 @@ def test_rules_are_true(saved: Saved, tmp_path: Path, written: str, tool: str, s
     assert bool(foretold(facts, tool, server)) == bool(seen(snapshot, facts, tmp_path, tool, server))
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("written", "server"), list(product(DOWNGRADES, VERSIONS)))
 def test_rules_are_true_in_a_downgrade(saved: Saved, tmp_path: Path, written: str, server: str) -> None:
     snapshot = saved.of(written, DOWNGRADES[written])

@@ -141,18 +141,18 @@ def inventory(*hosts: Host) -> Inventory:
 
 
 async def use_every_verb(remote: Remote | Output, folder: Path) -> None:
-    """Check that each verb does its work as root. The host's state is in ``folder``."""
+    """Check that each verb does its work as root, or as who plays root. The host's state is in ``folder``."""
     assert not isinstance(remote, Output), remote.detail
     data = os.urandom(1_000_000) + b"\n" + bytes(range(256)) * 100
     (folder / "source").write_bytes(data)
     look = await remote.look(Command(("look.sh", "a b\\n"), 'cat; echo "$1"; id -un'))
-    assert look.text == "a b\\n\nroot\n"
+    assert look.text == f"a b\\n\n{login_name()}\n"
     assert (await remote.settle("run", "1-aaaa", 5)).ok
     act = await remote.act("stop.verb", "1-aaaa", Command(("act.sh",), "cat; id -un; exit 3"))
-    assert (act.ended, act.exit_code, act.log) == (Ended.FAILED, 3, "root\n")
+    assert (act.ended, act.exit_code, act.log) == (Ended.FAILED, 3, f"{login_name()}\n")
     path = folder / "state" / "run" / "file"
     pushed = await remote.push(FileSource(folder / "source"), str(path), "", "1-aaaa")
     assert pushed.ended is Ended.DONE
     assert path.read_bytes() == data
-    assert path.owner() == "root"
+    assert path.owner() == login_name()
     assert b"".join([chunk async for chunk in remote.read(str(path))]) == data

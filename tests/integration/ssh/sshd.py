@@ -15,6 +15,7 @@ from pathlib import Path
 
 from tests.support.ports import free_ports
 
+UNPACKED = Path(__file__).parents[3] / ".cache/programs/bin"
 CONFIG = """
 ListenAddress 127.0.0.1
 Port {port}
@@ -31,9 +32,15 @@ PrintMotd no
 Subsystem sftp internal-sftp
 MaxSessions {max_sessions}
 LogLevel VERBOSE
-SetEnv HOME={folder}
+SetEnv "HOME={folder}" "PATH={path}"
 """
 # HOME is set so that no .bashrc of the machine's users slows a login down or prints anything.
+
+PLAYS_ROOT = """#!/bin/sh
+# Stand-in for id(1): the login of an ordinary user plays root, so that the product does not call sudo.
+[ "$*" = -u ] || exec /usr/bin/id "$@"
+echo 0
+"""
 
 
 def free_port() -> int:
@@ -93,15 +100,13 @@ class Sshd:
         self.known_hosts.write_text(f"[{self.address}]:{self.port} {public}")
 
     def start(self) -> None:
-        program = shutil.which("sshd") or "/usr/sbin/sshd"
-        if not Path(program).exists():
-            raise RuntimeError("these tests need OpenSSH's server: apt-get install openssh-server")
-        if os.getuid() == 0:
-            Path("/run/sshd").mkdir(mode=0o755, exist_ok=True)
+        program = shutil.which("sshd")
+        if program is None:
+            raise RuntimeError("these tests need OpenSSH's server: run them with `make test`")
         config = self.folder / "sshd_config"
-        text = CONFIG.format(port=self.port, folder=self.folder, max_sessions=self.max_sessions)
+        text = CONFIG.format(port=self.port, folder=self.folder, max_sessions=self.max_sessions, path=self._path())
         config.write_text(text.replace("ListenAddress 127.0.0.1", f"ListenAddress {self.address}"))
-        argv = [program, "-D", "-f", str(config), "-E", str(self.folder / "log")]
+        argv = [*self._privilege_separation(), program, "-D", "-f", str(config), "-E", str(self.folder / "log")]
         self.process = subprocess.Popen(argv, stdin=subprocess.DEVNULL)
         for _ in range(200):
             with contextlib.suppress(OSError), socket.create_connection((self.address, self.port)):
@@ -110,6 +115,27 @@ class Sshd:
                 break
             time.sleep(0.02)
         raise RuntimeError(f"sshd does not start: {self.log}")
+
+    def _path(self) -> str:
+        """Return the PATH of a login."""
+        system = f"/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:{UNPACKED}"
+        if os.getuid() == 0:
+            return system
+        (self.folder / "bin").mkdir(exist_ok=True)
+        (self.folder / "bin/id").write_text(PLAYS_ROOT)
+        (self.folder / "bin/id").chmod(0o755)
+        return f"{self.folder}/bin:{system}"
+
+    def _privilege_separation(self) -> list[str]:
+        """Return a command prefix that gives root's sshd its own user, if the package is not installed."""
+        if os.getuid() != 0:
+            return []
+        Path("/run/sshd").mkdir(mode=0o755, exist_ok=True)
+        if any(user.pw_name == "sshd" for user in pwd.getpwall()):
+            return []
+        users = self.folder / "passwd"
+        users.write_text(Path("/etc/passwd").read_text() + "sshd:x:65533:65534::/run/sshd:/usr/sbin/nologin\n")
+        return ["unshare", "--mount", "sh", "-c", 'mount --bind "$0" /etc/passwd && exec "$@"', str(users)]
 
     def stop(self) -> None:
         """End the server and its sessions."""

@@ -13,6 +13,8 @@ from orchestrator.adapters.ssh.fleet import Fleet
 from tests.integration.ssh.conftest import HASTE, TEXTS, host, inventory, use_every_verb
 from tests.integration.ssh.sshd import Sshd, add_user, remove_user
 
+pytestmark = pytest.mark.e2e
+
 SHELLS = {"bash": ".bashrc", "tcsh": ".tcshrc", "fish": ".config/fish/config.fish"}
 """Login shells, and what each reads even for a command."""
 GREETING = "echo 'Welcome to production!'\necho 'act x 1 ended 0' \nsh -c 'echo 42 keys >&2'\n"

@@ -18,6 +18,8 @@ from orchestrator.ports import Remote
 from tests.integration.ssh.conftest import HASTE, TEXTS, host, inventory, use_every_verb
 from tests.integration.ssh.sshd import Sshd, add_user, remove_user
 
+pytestmark = pytest.mark.e2e
+
 PASSWORD = 'it\'s $ecret; "grüße" \\n'
 FREE, PASSWORDED, PTY, NOBODY, SHELL = (
     f"orch-{kind}-{os.getpid()}" for kind in ("free", "password", "pty", "nobody", "shell")

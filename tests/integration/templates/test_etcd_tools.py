@@ -124,3 +124,4 @@ def owned_by_another(host: FakeHost, program: Path) -> None:
         os.chown(program, 65534, 65534)
     else:
         host.program("id", "echo 4242")
+        host.environment["PATH"] = f"{host.programs}:{host.environment['PATH']}"

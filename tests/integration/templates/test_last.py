@@ -16,9 +16,6 @@ from tests.integration.templates.host import Ended, FakeHost, client_values
 from tests.support import snapshots
 from tests.support.snapshots import Member
 
-pytestmark = pytest.mark.slow
-
-
 MOST_SLEEPS = 75
 """The limit in the script: after that it stops waiting."""
 Running = dict[Member, contextlib.ExitStack]

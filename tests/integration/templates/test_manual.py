@@ -30,7 +30,6 @@ def facts(snapshot: Path) -> SnapshotFacts:
 
 
 @ONE_SHELL
-@pytest.mark.slow
 @pytest.mark.parametrize("version", [snapshots.OWN_VERSION, *snapshots.VERSIONS])
 def test_what_is_placed_serves_the_snapshot_under_the_foretold_id(
     host: FakeHost, snapshot: Path, facts: SnapshotFacts, version: str
@@ -53,8 +52,8 @@ def test_what_is_placed_serves_the_snapshot_under_the_foretold_id(
 
 
 @ONE_SHELL
-@pytest.mark.slow
 @pytest.mark.parametrize("server", [snapshots.OWN_VERSION, *snapshots.VERSIONS[1:]])
+@pytest.mark.e2e
 def test_bumped_restores_answer_the_predicted_hash_each_time(
     host: FakeHost, snapshot: Path, tmp_path: Path, server: str
 ) -> None:
@@ -248,7 +247,6 @@ def test_what_was_only_renamed_is_removed_by_its_stats(host: FakeHost, snapshot:
     assert not way.kept.exists()
 
 
-@pytest.mark.slow
 @ONE_SHELL
 def test_a_restore_gives_way_to_a_live_etcd_that_loses_its_leader(
     host: FakeHost, snapshot: Path, tmp_path: Path

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import subprocess
 from pathlib import Path
 
@@ -39,7 +40,9 @@ def observed(host: FakeHost, state: Path) -> MasterView:
 
 
 def follow(remedy: str) -> None:
-    subprocess.run(("sh", "-c", remedy.partition("as root: ")[2]), check=True)
+    """Run the remedy. The tests' own user stands for root."""
+    command = remedy.partition("as root: ")[2].replace("chown -h root ", f"chown -h {os.getuid()} ")
+    subprocess.run(("sh", "-c", command), check=True)
 
 
 def test_ordinary_paths_are_trusted(host: FakeHost) -> None:

@@ -19,8 +19,6 @@ from tests.support import snapshots
 from tests.support.builders import inventory, masters
 from tools.demo.certificates import Authority
 
-pytestmark = pytest.mark.slow
-
 
 def own_address() -> str:
     """An address of this machine other than loopback. UDP sends nothing when it connects."""

@@ -28,7 +28,6 @@ def bring(host: FakeHost) -> tuple[str, ...]:
     return snapshots.ETCD.name, snapshots.ETCDUTL.name
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("version", [snapshots.OWN_VERSION, *snapshots.VERSIONS])
 @ONE_SHELL
 def test_master_takes_the_programs_of_its_own_etcd(host: FakeHost, version: str, tmp_path: Path) -> None:

@@ -19,7 +19,6 @@ from tests.integration.templates.host import OTHER_RUN, Ended, FakeHost, client_
 from tests.support import snapshots
 from tests.support.snapshots import Member, Tools
 
-pytestmark = pytest.mark.slow
 ONE_SHELL = pytest.mark.parametrize("host", ["dash"], indirect=True)
 LOST = "lost"
 AT_ONCE = ("--strict-reconfig-check=false",)

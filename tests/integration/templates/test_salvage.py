@@ -38,7 +38,6 @@ def marks(folder: Path) -> dict[str, tuple[int, int, int, bytes]]:
     }
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("version", [snapshots.OWN_VERSION, *snapshots.VERSIONS])
 @ONE_SHELL
 def test_survivor_gives_every_acknowledged_write(host: FakeHost, version: str) -> None:

@@ -20,9 +20,9 @@ from tests.integration.templates.host import RUN, FakeHost, client_values, peer_
 from tests.support import builders, snapshots
 from tests.support.snapshots import Member
 
-pytestmark = [pytest.mark.slow, pytest.mark.parametrize("host", ["dash"], indirect=True)]
+pytestmark = [pytest.mark.e2e, pytest.mark.parametrize("host", ["dash"], indirect=True)]
 EVERY_VERSION = pytest.mark.parametrize("version", snapshots.VERSIONS)
-NEWEST_TOOL = snapshots.VERSIONS[-1]
+BUMPING_TOOL = "3.6.16"
 
 
 def judged(host: FakeHost, member: Member, expected: Restored) -> Verdict:
@@ -43,7 +43,9 @@ def test_restored_member_is_proven(host: FakeHost, snapshot: Path, version: str,
     (member,) = snapshots.members("etcd0")
     found = open_snapshot(snapshot)
     flags = (f"--bump-revision={amount}", "--mark-compacted") if amount else ()
-    snapshots.restore(snapshot, member, host.root / "data", "token", flags=flags, tools=snapshots.tools_of(NEWEST_TOOL))
+    snapshots.restore(
+        snapshot, member, host.root / "data", "token", flags=flags, tools=snapshots.tools_of(BUMPING_TOOL)
+    )
     expected = restored_from(found.facts, bumped(found.keys, amount) if amount else None)
     with snapshots.running(member, host.root / "data", tools=snapshots.tools_of(version)):
         snapshots.call(member, "maintenance/status", {})  # waits for a leader

@@ -12,6 +12,8 @@ import pytest
 from tools.docs import share
 from tools.docs.commands import all_commands, flags
 
+pytestmark = pytest.mark.e2e
+
 FILES = share.files(1_700_000_000)
 PAGES = {name: text for name, text in FILES.items() if name.endswith(".1")}
 
@@ -23,7 +25,6 @@ def shown(text: str) -> str:
     return ended.stdout
 
 
-@pytest.mark.skipif(not shutil.which("groff"), reason="this machine cannot show manual pages")
 @pytest.mark.parametrize("name", sorted(all_commands()))
 def test_page_has_every_option(name: str) -> None:
     text = shown(PAGES[f"share/man/man1/orchestrator-{name.replace(' ', '-')}.1"])

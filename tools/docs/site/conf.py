@@ -16,7 +16,7 @@ project = "orchestrator"
 release = version = __version__
 extensions = ["myst_parser"]
 root_doc = "README"
-include_patterns = ["README.md", "CHANGELOG.md", "CONTRIBUTING.md", "docs/**.md", "tests/standins/README.md"]
+include_patterns = ["README.md", "CHANGELOG.md", "CONTRIBUTING.md", "docs/**.md", "tests/**README.md"]
 myst_heading_anchors = 3
 suppress_warnings = ["myst.xref_missing"]  # a link to a folder; tests/unit/test_docs.py checks all links
 smartquotes = False  # they turn the two hyphens of an option into a dash
@@ -27,12 +27,12 @@ html_show_sourcelink = False
 html_show_copyright = False
 
 CONTENTS = {
-    "A cluster is down": "restore troubleshooting new-machines volumes external-etcd distributions/*",
+    "A cluster is down": "restore troubleshooting new-machines volumes distributions/*",
     "Before that day": "install backup snapshot fleet",
     "Look up": "reference/*",
     "How it works": "how-it-works architecture threat-model",
-    "What was tested": "evidence/*",
-    "Develop": "../CONTRIBUTING ../CHANGELOG ../tests/standins/README",
+    "What was tested": "testing benchmarks",
+    "Develop": "../CONTRIBUTING ../CHANGELOG ../tests/README ../tests/standins/README",
 }
 """The pages by situation, as paths from docs/."""
 

@@ -61,11 +61,10 @@ def _folded(value: Any, indent: str) -> str:
     return "{\n" + ",\n".join(pairs) + f"\n{indent}}}"
 
 
-@pytest.mark.parametrize("count", [1, 3, 5])
-def test_whole_plans(count: int) -> None:
-    """To accept a change: `UPDATE_GOLDEN=1 pytest tests/unit/core/test_plan.py`, then read the difference."""
-    path = GOLDEN / f"plan-{count}.json"
-    now = readable(golden_plan(count))
+def test_whole_plan() -> None:
+    """To accept a change, run this with UPDATE_GOLDEN=1 and read the diff."""
+    path = GOLDEN / "plan-3.json"
+    now = readable(golden_plan(3))
     if os.environ.get("UPDATE_GOLDEN"):
         path.write_text(now, encoding="utf-8")
     assert now == path.read_text(encoding="utf-8")

@@ -1,0 +1,49 @@
+"""Chooses the shell of each script test, and marks the tests that need more than `make test` provides."""
+
+from collections import defaultdict
+from zlib import crc32
+
+import pytest
+
+from tests.integration.templates.host import SHELLS
+from tests.support.snapshots import VERSIONS
+
+ROOT_FIXTURES = {"small_disk", "swift"}
+
+
+@pytest.hookimpl(tryfirst=True)  # before `-m` selects by these marks
+def pytest_collection_modifyitems(config, items):
+    for item in items:
+        values = {value for value in parameters(item).values() if isinstance(value, str)}
+        if VERSIONS[-1] in values:
+            item.add_marker("soak")
+        elif values & {*VERSIONS, "s3"} or ROOT_FIXTURES & set(item.fixturenames):
+            item.add_marker("e2e")
+    if not config.getoption("--every-shell"):
+        chosen = dict.fromkeys(with_one_shell(items))
+        config.hook.pytest_deselected(items=[item for item in items if item not in chosen])
+        items[:] = chosen
+
+
+def with_one_shell(items):
+    """Keep one shell for each test that is not marked `every_shell`. The test's name decides which, so that each shell
+    runs its share, and always the same tests."""
+    shells = defaultdict(list)
+    for item in items:
+        if shell := shell_of(item):
+            shells[item.nodeid.replace(shell, "")].append(shell)
+    for item in items:
+        shell = shell_of(item)
+        name = item.nodeid.replace(shell, "")
+        if not shell or shell == shells[name][crc32(name.encode()) % len(shells[name])]:
+            yield item
+
+
+def shell_of(item):
+    """Return the shell that runs this item's script; empty if it has none, or must run with all."""
+    shell = parameters(item).get("host")
+    return shell if shell in SHELLS and not item.get_closest_marker("every_shell") else ""
+
+
+def parameters(item):
+    return item.callspec.params if hasattr(item, "callspec") else {}
