@@ -36,7 +36,7 @@ _NOT_ASKED = Output(None, failure=Failure.UNREACHABLE, detail="not asked, becaus
 class Cluster:
     """The cluster of one command: its inventory, its open connections, and the scripts for its hosts. ``late`` are
     masters that a resumed run goes on without for now. ``began_s`` is when the command began, by the monotonic
-    clock."""
+    clock. ``was_free``: the last probe saw no claim and no hold on any host of the control plane."""
 
     inventory: Inventory
     distro: Distro
@@ -52,6 +52,7 @@ class Cluster:
     late: frozenset[str] = frozenset()
     log_in: Callable[[Sequence[str]], Awaitable[dict[str, Remote | Output]]] | None = None
     began_s: float = 0.0
+    was_free: bool = False
 
     @property
     def remotes(self) -> dict[str, Remote]:
@@ -82,6 +83,8 @@ class Cluster:
         if all_must_answer:
             seen.refuse_silent(self.inventory)
         self.inventory = complete(self.inventory, seen.views, {})
+        free = {name for name, view in seen.views.items() if not (view.markers.claim or view.markers.hold)}
+        self.was_free = all(host.name in free for host in self.inventory.stopped)
         return seen
 
     def leave_out(self, names: Collection[str]) -> Cluster:

@@ -12,7 +12,7 @@ from orchestrator.core.runs.down import Component, Down, still_down
 from orchestrator.core.runs.markers import parse_hold, parse_run
 from orchestrator.core.runs.status import is_released
 from orchestrator.core.timeouts import DOWN_LOOK_S
-from orchestrator.errors import InterruptedRunError, OrchestratorError
+from orchestrator.errors import InterruptedRunError, NotConfirmedError, OrchestratorError
 
 FACTS = {"lib/run_facts.sh": "hold", "observe/run.sh": "run"}
 
@@ -22,6 +22,8 @@ _CHAIN_MAX = 10
 
 async def add_what_is_down(cluster: Cluster, error: OrchestratorError) -> None:
     """Add what is down to an error that does not say it yet. After Ctrl-C, nothing waits for hosts."""
+    if cluster.was_free and isinstance(error, NotConfirmedError):  # nothing has run since that probe
+        error.down = {}
     if error.down is None and not isinstance(error, InterruptedRunError):
         with suppress(OrchestratorError, TimeoutError):
             async with asyncio.timeout(DOWN_LOOK_S):
