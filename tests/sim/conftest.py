@@ -6,14 +6,24 @@ import pytest
 
 Some = Callable[[Sequence[int], int, int], Sequence[int]]
 
+THINNING = 6
+"""Keeps the simulator within `make test`'s time."""
+
 
 @pytest.fixture
 def some(request: pytest.FixtureRequest) -> Some:
-    """Choose every n-th point of a story, from the given one, so that each fate is tested at other points. With
-    `--all-points`, choose all of them."""
-    if request.config.getoption("--all-points", default=False):
+    """Choose a sample of a story's points; all of them with `--all-points`.
+
+    The sample begins at ``first``, so that each fate is tested at other points.
+    """
+    if request.config.getoption("--all-points"):
         return lambda points, every, first: points
-    return lambda points, every, first: points[first % every :: every]
+
+    def sample(points: Sequence[int], every: int, first: int) -> Sequence[int]:
+        step = max(1, min(THINNING * every, len(points)))
+        return points[first % step :: step]
+
+    return sample
 
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:

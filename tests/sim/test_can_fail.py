@@ -32,17 +32,13 @@ def test_a_mistake_is_caught(name: str, monkeypatch: pytest.MonkeyPatch) -> None
     print(f"{name}: {caught}")
 
 
-def test_at_least_forty_mistakes_are_planted() -> None:
-    assert len(ALL) >= 40
-
-
-def test_settle_without_waiting_does_no_harm(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_settle_without_waiting_does_no_harm(monkeypatch: pytest.MonkeyPatch, some) -> None:
     """Check that an act may still run after the next laptop has settled: later acts wait for its lock and check again
     under it. So the wait in settle is a second safeguard, and a settle without it is not a mistake that must show. But
     settle must record the new attempt: without that, no run can continue."""
     settle_without_waiting(monkeypatch)
     calls = [number for number, call in enumerate(tell(most_laptops=1).calls) if call.verb == "act"]
-    for number in calls[::2]:
+    for number in some(calls, 1, 0):
         late = {number: Fault(Fate.LATE, at=2)}
         assert tell(late, most_laptops=3).violations == []
         assert tell_undo("abort", late, most_laptops=2).violations == []

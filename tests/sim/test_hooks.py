@@ -59,7 +59,7 @@ def test_a_restore_that_is_disturbed_around_its_hook(place: HookPlace, fate: Fat
 def test_third_laptop_completes_after_two_died_in_hook(place: HookPlace, fate: Fate, some: Some) -> None:
     """The second laptop finds a hook with an unknown result."""
     for number in some(in_the_phase(place), 4, CRASHES.index(fate)):
-        for second in range(8, 30, 5):
+        for second in some(range(8, 30, 5), 1, CRASHES.index(fate)):
             ends(tell({number: Fault(Fate.DIED, at=2)}, {second: Fault(fate, at=2)}, inventory=with_hook(place)))
 
 
@@ -101,13 +101,13 @@ def test_an_abort_takes_back_what_a_hook_has_begun(place: HookPlace, fate: Fate)
 
 
 @pytest.mark.parametrize("place", PLACES)
-def test_rollback_survives_any_fault(place: HookPlace) -> None:
+def test_rollback_survives_any_fault(place: HookPlace, some: Some) -> None:
     inventory = with_hook(place)
     first = tell_undo("rollback", {}, inventory=inventory)
     assert (first.violations, first.errors) == ([], [""])
     back = [number for number, call in enumerate(first.calls) if call.what.startswith("volumes.undo")]
-    for number in back:
-        for fate in (Fate.LOST, Fate.DONE, Fate.DIED, Fate.LATE, Fate.REBOOTS, Fate.FULL):
+    for index, fate in enumerate((Fate.LOST, Fate.DONE, Fate.DIED, Fate.LATE, Fate.REBOOTS, Fate.FULL)):
+        for number in some(back, 1, index):
             story = tell_undo("rollback", {}, {number: Fault(fate, at=2, after_s=0.4)}, inventory=inventory)
             assert story.violations == [], (first.calls[number], fate, story.errors)
             assert story.did == "rollback"

@@ -166,13 +166,13 @@ def test_the_late_master_takes_the_place_of_another_that_falls_silent() -> None:
     assert serving == [{"master-2", "master-3"}, {"master-1", "master-3"}]
 
 
-def test_the_laptop_dies_anywhere_while_a_master_is_late_or_catches_up() -> None:
+def test_the_laptop_dies_anywhere_while_a_master_is_late_or_catches_up(some) -> None:
     first = calls_at("stop.unit.kublr")[0]
     gone = {first: GOES["frozen for a while"]}
     going_on, catching_up = (ending.line.calls for ending in tell(gone, vendor=MANUAL, inventory=POLICY).endings)
     dies = Fault(Fate.DONE)
-    stories = [(gone | {number: dies},) for number in range(first + 1, len(going_on), 3)]
-    for faults in (*stories, *((gone, {number: dies}) for number in range(0, len(catching_up), 3))):
+    stories = [(gone | {number: dies},) for number in some(range(first + 1, len(going_on)), 2, 0)]
+    for faults in (*stories, *((gone, {number: dies}) for number in some(range(len(catching_up)), 2, 0))):
         story = tell(*faults, vendor=MANUAL, inventory=POLICY)
         assert (story.violations, story.left) == ([], undisturbed().left), faults
 

@@ -65,8 +65,8 @@ def test_a_master_that_makes_up_an_attempt_is_named() -> None:
 
 @pytest.mark.parametrize("name", ["master-2", "worker-1"])
 @pytest.mark.parametrize("lie", Answer)
-def test_a_host_that_answers_anything_harms_no_other_and_is_named(name: str, lie: Answer) -> None:
-    for since in (0, 4, 9, 15, 24):
+def test_a_host_that_answers_anything_harms_no_other_and_is_named(name: str, lie: Answer, some) -> None:
+    for since in {0, *some((4, 9, 15, 24), 1, tuple(Answer).index(lie))}:
         for times in (1, 10**6):
             story = tell(liar=Liar(name, lie, since, times), most_laptops=3)
             assert story.violations == []

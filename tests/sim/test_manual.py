@@ -48,7 +48,7 @@ def test_an_undisturbed_restore_is_proven() -> None:
 @pytest.mark.parametrize("fate", CRASHES)
 @pytest.mark.parametrize("at", [1, 2, 3])
 def test_a_laptop_that_dies_anywhere(fate: Fate, at: int, some: Some) -> None:
-    for number in some(changing_calls(), 2, at):
+    for number in some(changing_calls(), 2, at + 3 * CRASHES.index(fate)):
         story = tell({number: Fault(fate, at=at, after_s=3.0)}, vendor=MANUAL)
         assert (story.violations, story.left) == ([], undisturbed().left), undisturbed().calls[number]
 

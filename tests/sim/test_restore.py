@@ -9,6 +9,7 @@ from orchestrator.core.model.step_name import PhaseName
 from tests.sim import remote
 from tests.sim.clock import FOR_EVER_S
 from tests.sim.cluster import RUN, SNAPSHOT
+from tests.sim.conftest import Some
 from tests.sim.faults import Fate, Fault
 from tests.sim.host import ARMED, STATE, Vendor
 from tests.sim.programs import now_s
@@ -119,30 +120,29 @@ def test_workers_can_be_restarted_by_their_services(restart: Restart) -> None:
 
 
 @pytest.mark.parametrize("fate", [Fate.LOST, Fate.DONE])
-def test_a_laptop_that_dies_anywhere(fate: Fate) -> None:
+def test_a_laptop_that_dies_anywhere(fate: Fate, some: Some) -> None:
     calls = range(len(undisturbed().calls)) if fate is Fate.LOST else changing_calls()
-    for number in calls:
+    for number in some(calls, 1, 0):
         assert_same_end(tell({number: Fault(fate)}))
-    print(f"{len(calls)} crashes, {fate}")
 
 
 @pytest.mark.parametrize(
     ("fate", "at"), [(Fate.DIED, 1), (Fate.DIED, 2), (Fate.DIED, 3), (Fate.LATE, 1), (Fate.LATE, 2)]
 )
-def test_an_act_that_dies_or_is_held_up_when_the_laptop_dies(fate: Fate, at: int) -> None:
-    for number in changing_calls():
+def test_an_act_that_dies_or_is_held_up_when_the_laptop_dies(fate: Fate, at: int, some: Some) -> None:
+    for number in some(changing_calls(), 1, at + 3 * (fate is Fate.LATE)):
         assert_same_end(tell({number: Fault(fate, at=at)}))
 
 
 @pytest.mark.parametrize("after_s", LANDINGS_S)
-def test_an_act_that_lands_when_the_next_laptop_has_settled(after_s: float) -> None:
-    for number in changing_calls():
+def test_an_act_that_lands_when_the_next_laptop_has_settled(after_s: float, some: Some) -> None:
+    for number in some(changing_calls(), 1, LANDINGS_S.index(after_s)):
         assert_same_end(tell({number: Fault(Fate.AFTER_SETTLE, after_s=after_s)}))
 
 
 @pytest.mark.parametrize("fate", [Fate.DONE, Fate.LATE, Fate.AFTER_SETTLE, Fate.DIED])
-def test_two_laptops_that_die_one_after_the_other(fate: Fate) -> None:
-    for first in range(0, len(undisturbed().calls), 8):
+def test_two_laptops_that_die_one_after_the_other(fate: Fate, some: Some) -> None:
+    for first in some(range(0, len(undisturbed().calls), 8), 1, tuple(Fate).index(fate)):
         second = tell({first: Fault(Fate.DONE)}, most_laptops=2).endings[1].line.calls
         number = (first * 7 + 5) % len(second)
         assert_same_end(tell({first: Fault(Fate.DONE)}, {number: Fault(fate)}))
@@ -152,26 +152,26 @@ def test_two_laptops_that_die_one_after_the_other(fate: Fate) -> None:
 
 
 @pytest.mark.parametrize("after_s", [0.0, 0.4])
-def test_a_host_that_reboots_at_any_moment(after_s: float) -> None:
+def test_a_host_that_reboots_at_any_moment(after_s: float, some: Some) -> None:
     """Between stop and start etcd stays down: the witness reports an etcd that starts."""
-    for number in range(len(undisturbed().calls)):
+    for number in some(range(len(undisturbed().calls)), 1, 3 * bool(after_s)):
         assert_same_end(tell({number: Fault(Fate.REBOOTS, after_s=after_s)}))
 
 
 @pytest.mark.parametrize("for_s", [20.0, 90.0])
-def test_a_host_that_cannot_be_reached_for_a_while(for_s: float) -> None:
-    for number in range(0, len(undisturbed().calls), 2):
+def test_a_host_that_cannot_be_reached_for_a_while(for_s: float, some: Some) -> None:
+    for number in some(range(0, len(undisturbed().calls), 2), 1, int(for_s)):
         assert_same_end(tell({number: Fault(Fate.VANISHES, for_s=for_s)}))
 
 
-def test_an_act_that_hangs_until_its_time_is_over() -> None:
-    for number in changing_calls():
+def test_an_act_that_hangs_until_its_time_is_over(some: Some) -> None:
+    for number in some(changing_calls(), 1, 1):
         if undisturbed().calls[number].verb == "act":
             assert_same_end(tell({number: Fault(Fate.HANGS, for_s=FOR_EVER_S)}))
 
 
-def test_a_laptop_that_dies_and_a_master_that_reboots_before_the_next() -> None:
-    for number in changing_calls():
+def test_a_laptop_that_dies_and_a_master_that_reboots_before_the_next(some: Some) -> None:
+    for number in some(changing_calls(), 1, 2):
         assert_same_end(tell({number: Fault(Fate.LATE)}, {0: Fault(Fate.REBOOTS, after_s=1.0)}))
 
 
