@@ -67,5 +67,5 @@ def restore(cluster: Cluster, snapshot: Path) -> None:
         terminal.type("\x03")
     one.runs("status", 0, "STOPPED", "etcd is down on 3 masters for", "next: ", "resume")
     one.runs("resume", 0, "restored: every member is proven", "outage", "s, from the first")
-    one.runs("status", 0, "No run is open", "complete", "rollback", "finish")
+    one.runs("status", 0, "No run is open", "complete", "finish")
     one.runs("report", 0, "report.html")

@@ -138,7 +138,7 @@ class Story:
             self.chapter(f"The restore, typed by hand from {show(runbook)}:")
             await typist.type_all(self.cluster, runbook, self.environment())
             await self.orchestrator("status", "-i", inventory)
-            await self.orchestrator("rollback", "-i", inventory, "--dry-run", "-q")
+            await self.orchestrator("rollback", "-i", inventory, "--override", "old-quorum", "--dry-run", "-q")
         else:
             self.chapter("The restore:")
             await self.orchestrator("restore", *arguments, "--confirm", NAME)
