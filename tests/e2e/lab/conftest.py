@@ -39,6 +39,7 @@ def lab() -> Iterator[Lab]:
         pytest.fail(f"the lab cannot run here: {error}", pytrace=False)
     yield lab
     if was_up:
+        lab.up()
         lab.seed(lab.first_snapshot())
     else:
         lab.down()

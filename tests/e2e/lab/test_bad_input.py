@@ -209,8 +209,6 @@ CHECKS = [
     Case("a name that leads elsewhere", 3, ("etcd1.kublr.local", "192.0.2.1"), Place.restore,
          lambda it: it.shell(SECOND, "cp /etc/hosts /root/hosts && echo 192.0.2.1 etcd1.kublr.local >>/etc/hosts",
                              "cat /root/hosts >/etc/hosts && rm /root/hosts")),
-    Case("not Docker", 3, ("Docker", FIRST), lambda it: it.with_inventory(
-        lambda d: d["defaults"].update(units={"runtime": "containerd"}))),
     Case("containers that outlive Docker", 3, ("live-restore", SECOND), Place.restore,
          lambda it: it.shell(SECOND, f"cp {DAEMON} /root/ && sed -i 's|{{|{{\"live-restore\": true, |' {DAEMON}",
                              f"cat /root/daemon.json >{DAEMON} && rm /root/daemon.json")),

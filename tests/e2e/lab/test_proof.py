@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from pathlib import Path
 
+import pytest
+
 from tests.e2e.lab import truth
 from tests.e2e.lab.commands import each, wait
 from tests.e2e.lab.hosts import DATA, MASTERS
@@ -41,6 +43,7 @@ def test_ignored_restore_is_unproven(fresh: Lab, laptop: Laptop, backup: Backup)
     assert "it ignored the restore" in resumed.error
 
 
+@pytest.mark.paths
 def test_leftover_restore_db(fresh: Lab, laptop: Laptop, backup: Backup, inventory: Callable[..., Path]) -> None:
     """A leftover restore.db would restore again at each start of the pod, and lose newer writes."""
     each(MASTERS, lambda master: fresh.switch(master.name, "restore_db", "left"))

@@ -11,6 +11,7 @@ from typing import Any
 import pytest
 
 from tests.e2e.lab import truth
+from tests.e2e.lab.conftest import KEYS as SMALL_KEYS
 from tests.e2e.lab.conftest import SNAPSHOTS, small_snapshot
 from tests.e2e.lab.hosts import MASTERS, WORKERS
 from tests.e2e.lab.lab import Lab
@@ -26,25 +27,29 @@ GHOSTS = ("minions/ghost", "masterleases/10.9.9.9")
 LEASES = "/registry/leases/kube-node-lease/"
 
 
-@pytest.fixture
-def large(lab: Lab) -> Iterator[Lab]:
-    """The lab with at least 400 MB and 100,000 keys."""
-    lab.seed(make_snapshot(SNAPSHOTS, keys=KEYS, value_bytes=VALUE_BYTES))
-    yield lab
-    lab.seed(small_snapshot())
+@pytest.fixture(params=["20 MB", pytest.param("400 MB", marks=pytest.mark.paths)])
+def keys(request: pytest.FixtureRequest, fresh: Lab) -> Iterator[int]:
+    """Seed the lab with the small data, or with at least 400 MB; yield the number of keys."""
+    if request.param == "20 MB":
+        yield SMALL_KEYS
+        return
+    snapshot = make_snapshot(SNAPSHOTS, keys=KEYS, value_bytes=VALUE_BYTES)
+    assert snapshot.stat().st_size >= 400_000_000
+    fresh.seed(snapshot)
+    yield KEYS
+    fresh.seed(small_snapshot())
 
 
-def test_restore_after_loss(large: Lab, laptop: Laptop, tmp_path: Path) -> None:
+def test_restore_after_loss(keys: int, lab: Lab, laptop: Laptop, tmp_path: Path) -> None:
     for ghost in GHOSTS:
-        large.put(f"{PREFIX}{ghost}", "gone, and in the backup")
-    backup = truth.back_up(large, tmp_path / "backup.db")
-    assert backup.path.stat().st_size >= 400_000_000
-    then = count_configmaps(large)
-    move_on(large)
-    before = count_configmaps(large)
-    large.damage(MASTERS[1].name)
-    names, boots = truth.hosts_files(large), truth.boots(large)
-    arguments = ("-i", large.inventory, "--snapshot", backup.path, "--override", "quorum-healthy")
+        lab.put(f"{PREFIX}{ghost}", "gone, and in the backup")
+    backup = truth.back_up(lab, tmp_path / "backup.db")
+    then = count_configmaps(lab)
+    move_on(lab)
+    before = count_configmaps(lab)
+    lab.damage(MASTERS[1].name)
+    names, boots = truth.hosts_files(lab), truth.boots(lab)
+    arguments = ("-i", lab.inventory, "--snapshot", backup.path, "--override", "quorum-healthy")
 
     with laptop.start("restore", *arguments, "--confirm", "lab", "--json") as process:
         ended = process.end()
@@ -58,14 +63,14 @@ def test_restore_after_loss(large: Lab, laptop: Laptop, tmp_path: Path) -> None:
     expected = result["expected"]
     assert (expected["revision"], expected["hash_kv"]) == (backup.revision, str(backup.hash))
     assert expected["cluster_id"] == result["proof"]["cluster_id"], "the stand-in restores with the manifest's token"
-    every_member_is_restored(large, backup)
-    the_evidence_is_true(large, backup, result["evidence"], before, then)
-    every_key_is_back(large)
-    workers_came_back(large, boots)
-    nothing_is_left(large, names)
-    (run,) = truth.runs(large)
+    every_member_is_restored(lab, backup)
+    the_evidence_is_true(lab, backup, result["evidence"], before, then)
+    every_key_is_back(lab, keys)
+    workers_came_back(lab, boots)
+    nothing_is_left(lab, names)
+    (run,) = truth.runs(lab)
     for survivor in (MASTERS[0], MASTERS[2]):
-        assert truth.old_data(large, survivor.name, run), f"the copy of the old data on {survivor.name}"
+        assert truth.old_data(lab, survivor.name, run), f"the copy of the old data on {survivor.name}"
 
 
 def move_on(lab: Lab) -> None:
@@ -104,10 +109,9 @@ def every_member_is_restored(lab: Lab, backup: Backup) -> None:
     assert {member["name"] for member in members} == {master.member for master in MASTERS}
 
 
-def every_key_is_back(lab: Lab) -> None:
-    expected = {key: digest(value) for key, value in known_keys(KEYS, VALUE_BYTES)}
+def every_key_is_back(lab: Lab, keys: int) -> None:
+    expected = {key: digest(value) for key, value in known_keys(keys, VALUE_BYTES)}
     found = {key: value for key, value in truth.holds(lab, PREFIX).items() if "/namespace-" in key}
-    assert len(expected) >= 100_000
     assert not set(found) - set(expected), "keys that the restore should have taken away"
     assert not set(expected) - set(found), "keys that the restore should have brought back"
     assert found == expected, "values"

@@ -24,12 +24,15 @@ LATER = f"{PREFIX}configmaps/namespace-later/"
 
 
 @pytest.fixture(scope="module")
-def turned(lab: Lab, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Systemd]:
+def turned(request: pytest.FixtureRequest, lab: Lab, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Systemd]:
     lab.reset()  # the case before may have left a host without power
     cluster = Systemd(lab, tmp_path_factory.mktemp("systemd") / "inventory.yml")
     cluster.furnish()
     yield cluster
-    renew(lab)
+    if request.session.items[-1].path == request.path:
+        lab.down()
+    else:
+        renew(lab)
 
 
 @pytest.fixture

@@ -6,6 +6,8 @@ import json
 from collections.abc import Callable
 from pathlib import Path
 
+import pytest
+
 from tests.e2e.lab import truth
 from tests.e2e.lab.hosts import MASTERS, WORKERS
 from tests.e2e.lab.lab import Lab
@@ -15,6 +17,7 @@ from tests.e2e.lab.truth import Backup
 POLICIES = {"volumes": "pause", "workers": {"batch": 2, "restart": "services", "ready_timeout_s": 30}}
 
 
+@pytest.mark.paths
 def test_pause_and_workers(fresh: Lab, laptop: Laptop, backup: Backup, inventory: Callable[..., Path]) -> None:
     mine = inventory(lambda document: document.update(policies=POLICIES))
     sound, broken = (worker.name for worker in WORKERS)
