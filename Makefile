@@ -5,6 +5,8 @@ PIP := .venv/bin/python -m pip install --quiet --disable-pip-version-check
 PYTEST := .venv/bin/python -m pytest -q
 # asyncssh names the type whenever it is imported, and cryptography 51 warns.
 export PYTHONWARNINGS := ignore:DSA is deprecated
+# Without bytecode, each of hundreds of processes would compile the same modules again.
+unexport PYTHONDONTWRITEBYTECODE
 
 define HELP
 Test (see tests/README.md):
@@ -85,14 +87,17 @@ sim: $(VENV_READY)
 programs:
 	@sh tests/integration/programs.sh
 
+# The demo runs apart: probes in other tests would take its processes for their own host's.
 integration: $(VENV_READY) programs
-	$(PYTEST) -n 4 --dist loadfile -m 'not e2e and not soak' tests/integration
+	$(PYTEST) -n 4 --dist loadfile -m 'not e2e and not soak' --ignore tests/integration/demo tests/integration
+	$(PYTEST) -n 2 -m 'not e2e' tests/integration/demo
 
 e2e-prepare:
 	@sh tests/e2e/prepare.sh
 
 e2e-machine: $(PUBLISH_READY)
-	$(PYTEST) -n 2 --dist loadfile -m 'e2e and not soak' tests/integration
+	$(PYTEST) -n 2 --dist loadfile -m 'e2e and not soak' --ignore tests/integration/demo tests/integration
+	$(PYTEST) -n 2 -m e2e tests/integration/demo
 	$(PYTEST) -m 'not soak' tests/e2e/test_*.py
 
 # --- Soak runs ---

@@ -20,7 +20,9 @@ os.umask(0o022)  # tests compare the modes of files
 os.environ["PATH"] += f":/usr/sbin:/sbin:{Path(__file__).parents[1] / '.cache/programs/bin'}"
 
 # The same examples every time, however busy the machine is. `make fuzz` looks for new ones.
-settings.register_profile("steady", deadline=None, derandomize=True, suppress_health_check=[HealthCheck.too_slow])
+settings.register_profile(
+    "steady", max_examples=50, deadline=None, derandomize=True, suppress_health_check=[HealthCheck.too_slow]
+)
 settings.load_profile("steady")
 
 

@@ -4,6 +4,8 @@ import subprocess
 
 import pytest
 
+from tests.unit.adapters.screen.plain_screen import screen  # noqa: F401 - a fixture
+
 
 @pytest.fixture(autouse=True)
 def _no_processes(monkeypatch):

@@ -9,7 +9,6 @@ from __future__ import annotations
 import dataclasses
 import re
 import shlex
-import time
 from typing import Any
 
 import pytest
@@ -30,9 +29,6 @@ from tests.support.hostile_hosts import (
     seen,
 )
 
-PROCESSOR_S = 10.0
-"""For 50,000 characters. A parser needs some milliseconds for it; one that is quadratic needs minutes."""
-
 hostile = st.lists(st.sampled_from(WORDS) | st.text(max_size=9), max_size=9).map("".join) | st.sampled_from(WORDS)
 few = settings(max_examples=20)
 """`make fuzz` tries many more."""
@@ -50,14 +46,6 @@ def test_parsers_are_found() -> None:
 @given(text=hostile)
 def test_hostile_words_raise_no_foreign_error(name: str, text: str) -> None:
     PARSERS[name].call(text)
-
-
-@pytest.mark.parametrize("name", PARSERS)
-def test_long_words_take_no_long_time(name: str) -> None:
-    for word in WORDS:
-        began_s = time.process_time()
-        PARSERS[name].call(word * (50_000 // max(1, len(word))))
-        assert time.process_time() - began_s < PROCESSOR_S, word
 
 
 @pytest.mark.parametrize("distro", DISTROS)

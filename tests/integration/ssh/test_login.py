@@ -252,6 +252,7 @@ async def test_missing_key_file_is_reported(sshd: Sshd, tmp_path: Path) -> None:
     assert "nothing" in output.detail
 
 
+@pytest.mark.e2e
 async def test_login_without_shell_is_reported(sshd: Sshd) -> None:
     output = await refusal(host(sshd, user="nobody"))
     assert output.failure is Failure.LOGIN

@@ -34,6 +34,8 @@ from tests.integration.ssh.sshd import Sshd, login_name
 from tests.integration.ssh.waiting import until
 from tests.support.watching import command_lines, paths_below
 
+pytestmark = pytest.mark.e2e  # the relay writes below /run
+
 NAMES = ("one", "two", "three")
 RUN = f"run-{os.getpid()}"
 """All hosts here, and other test runs, share this machine's /run."""

@@ -2,10 +2,7 @@
 
 from __future__ import annotations
 
-import re
-import socket
 from dataclasses import replace
-from pathlib import Path
 
 import pytest
 
@@ -127,27 +124,6 @@ def test_when_the_lines_may_be_removed_again() -> None:
     assert removable(knows, NAMES)  # the pod knows the names by itself
     assert not removable(knows, NAMES | {"etcd9.kublr.local": "10.20.0.19"})
     assert not removable(altered(down, config=None), {})
-
-
-# --- Listening sockets ----------------------------------------------------------------------------------
-
-
-def listens(family: socket.AddressFamily, address: str, pattern_for: tuple[str, int | None]) -> bool:
-    """Whether the pattern for ``pattern_for`` (address, port; None: the right one) finds a socket that really
-    listens on ``address``."""
-    with socket.socket(family, socket.SOCK_STREAM) as listening:
-        if family == socket.AF_INET6:
-            listening.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, int(address != "::"))
-        listening.bind((address, 0))
-        listening.listen()
-        wanted, port = pattern_for
-        pattern = socket_pattern(frozenset((wanted,)), (listening.getsockname()[1] if port is None else port,))
-        table = Path("/proc/net/tcp").read_text() + Path("/proc/net/tcp6").read_text()
-    return re.search(rf"^ *[0-9]+: ({pattern}) [0-9A-F]+:[0-9A-F]+ 0A ", table, re.MULTILINE) is not None
-
-
-def has_ipv6() -> bool:
-    return Path("/proc/net/if_inet6").exists() and "lo" in Path("/proc/net/if_inet6").read_text()
 
 
 def test_the_kernels_own_writing() -> None:

@@ -92,7 +92,3 @@ async def test_clusters_that_cannot_be_restored_yet(kind: Kind, tmp_path: Path) 
     file.write_text(FILES[kind])
     with pytest.raises(UsageError, match="this program cannot restore that yet"):
         await read_described(file, "")
-
-
-LISTED = {"_meta": {"hostvars": {"node1": {"ansible_host": "10.0.0.1"}}}, "etcd": {"hosts": ["node1"]}}
-"""As ansible-inventory prints it, for an address in `host_vars`."""

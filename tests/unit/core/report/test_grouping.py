@@ -21,7 +21,7 @@ from orchestrator.distros import KUBLR
 from tests.support import builders
 from tests.support.screens import Printed, StillClock
 from tests.unit.adapters.screen.live_screen import _screen, _terminal
-from tests.unit.adapters.screen.plain_screen import Screen, screen  # noqa: F401 - a fixture
+from tests.unit.adapters.screen.plain_screen import Screen
 
 WORKERS = tuple(f"worker-{number}" for number in range(1, 201))
 
@@ -93,7 +93,7 @@ def test_the_screen_shows_those_that_take_longest(clock: StillClock) -> None:
     assert lines[-1] == "0 of 200 hosts done, 0 of them failed; 100 running; 190 not shown"
 
 
-def test_the_heartbeat_names_those_that_take_longest(screen: Screen) -> None:  # noqa: F811
+def test_the_heartbeat_names_those_that_take_longest(screen: Screen) -> None:
     screen.reporter.phase("workers", "restart the workers", WORKERS)
     for host in WORKERS:
         screen.reporter.step(host, f"workers.restart/{host}", "acting", "reboot")
