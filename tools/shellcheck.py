@@ -13,6 +13,7 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from orchestrator.adapters.templates import read_templates
+from orchestrator.core.hosts.etcd_tools import Tool, ToolPlace
 from orchestrator.core.model.header import parse_header
 from orchestrator.core.scripts import Scripts
 from orchestrator.core.snapshots.schedules import Terms, wanted
@@ -48,8 +49,11 @@ def with_values(text: str, *excluded: str) -> str:
 def unit_scripts(templates: Mapping[str, str]) -> dict[str, str]:
     """Render the scripts of a scheduled backup and of its verification, with every optional part."""
     terms = Terms(3600, 1, "/backups", 3, 7, encrypt_to=("age1example",), verify_s=86400)
-    files = wanted(builders.inventory(), builders.masters(), KUBLR, Scripts(templates), templates, terms)["master-1"]
-    head = f"#!/bin/sh\n# shellcheck disable={','.join(EXCLUDED)}\n"
+    tools = (Tool(ToolPlace.HOST, "/usr/bin/etcdutl", "3.5.1"),)
+    views = {name: builders.altered(view, tools=tools) for name, view in builders.masters().items()}
+    files = wanted(builders.inventory(), views, KUBLR, Scripts(templates), templates, terms)["master-1"]
+    # SC2034: both scripts share their first lines, and `backup status` reads a setting from the text.
+    head = f"#!/bin/sh\n# shellcheck disable={','.join(EXCLUDED)},SC2034\n"
     return {f"units/{Path(name).name}": head + text for name, text in files.items() if name.endswith(".sh")}
 
 

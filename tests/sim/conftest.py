@@ -4,7 +4,7 @@ from collections.abc import Callable, Sequence
 
 import pytest
 
-Some = Callable[[Sequence[int], int, int], Sequence[int]]
+Some = Callable[..., Sequence[int]]
 
 THINNING = 6
 """Keeps the simulator within `make test`'s time."""
@@ -17,10 +17,10 @@ def some(request: pytest.FixtureRequest) -> Some:
     The sample begins at ``first``, so that each fate is tested at other points.
     """
     if request.config.getoption("--all-points"):
-        return lambda points, every, first: points
+        return lambda points, *_, **__: points
 
-    def sample(points: Sequence[int], every: int, first: int) -> Sequence[int]:
-        step = max(1, min(THINNING * every, len(points)))
+    def sample(points: Sequence[int], every: int, first: int, thinning: int = THINNING) -> Sequence[int]:
+        step = max(1, min(thinning * every, len(points)))
         return points[first % step :: step]
 
     return sample

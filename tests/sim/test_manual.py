@@ -63,7 +63,7 @@ def test_restore_survives_any_fault_of_a_host(fault: Fault, some: Some) -> None:
 @pytest.mark.parametrize("fate", CRASHES)
 def test_a_restore_that_dies_anywhere_can_be_taken_back(fate: Fate, some: Some) -> None:
     did = Counter[str]()
-    for number in some(changing_calls(), 2, CRASHES.index(fate)):
+    for number in some(changing_calls(), 2, CRASHES.index(fate), thinning=1):
         story = tell_undo("abort", {number: Fault(fate, at=2, after_s=3)}, vendor=MANUAL)
         assert story.violations == [], undisturbed().calls[number]
         did[story.did] += 1

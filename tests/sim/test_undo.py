@@ -73,7 +73,7 @@ def test_a_restore_that_dies_anywhere_can_be_taken_back(fate: Fate, some: Some) 
     """Abort before the first start, roll back after it. Before the first claim there is nothing to undo."""
     did = Counter[str]()
     calls = [n for n, call in enumerate(restore_calls()) if fate is Fate.LOST or call.verb not in ("look", "read")]
-    for number in some(calls, 3, CRASHES.index(fate)):
+    for number in some(calls, 3, CRASHES.index(fate), thinning=1):
         story = tell_undo("abort", {number: Fault(fate, at=2, after_s=3)})
         assert story.violations == [], restore_calls()[number]
         did[story.did] += 1
