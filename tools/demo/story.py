@@ -81,6 +81,15 @@ class Story:
         self.cluster.make()
         await self.cluster.switch_on()
         await self.cluster.healthy(self.cluster.masters)
+        await self._wait_for_nodes()
+
+    async def _wait_for_nodes(self) -> None:
+        """Wait until every host has registered: a backup without its Node would make it look like a new machine."""
+        member, deadline = self.cluster.member(self.cluster.masters[0]), time.monotonic() + 120
+        while len(await asyncio.to_thread(member.pairs, "/registry/minions/")) < len(self.cluster.site.hosts):
+            if time.monotonic() > deadline:
+                raise StoryError("not every host has registered its Node")
+            await asyncio.sleep(0.2)
 
     async def write_and_back_up(self) -> dict[str, bytes]:
         """Return the keys that a restore must bring back."""
