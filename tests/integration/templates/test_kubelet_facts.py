@@ -1,6 +1,7 @@
 """What a host reports about its kubelet and its logins to the API server, read by a real shell and openssl."""
 
 import base64
+from dataclasses import replace
 
 from orchestrator.core.hosts.kubelet import parse_kubelet
 from orchestrator.core.hosts.needs import read_needs
@@ -13,7 +14,9 @@ def kubelet_of(host, arguments, environment_file=""):
     (host.root / "unit").write_text(unit)
     host.program("systemctl", f'case "$*" in *ExecStart,*) cat "{host.root}/unit" ;; esac')
     values = {"state": host.state, "hosts": host.root / "hosts", "kubelet": "kubelet.service", "units": ()}
-    return parse_kubelet(host.facts("observe/host.sh", **values))
+    # In a network namespace of its own, the probe ignores any kubelet that runs on this machine.
+    isolated = replace(host, shell=("unshare", "--map-root-user", "--net", *host.shell))
+    return parse_kubelet(isolated.facts("observe/host.sh", **values))
 
 
 def test_stopped_kubelet_is_read_from_its_unit_and_files(host):
