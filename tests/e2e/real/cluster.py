@@ -141,8 +141,16 @@ class Real:
 
     def destroy_data(self, host: str) -> None:
         """Remove a member's data while it runs, and kill it."""
-        end = 'for it in /proc/[0-9]*; do [ "$(cat $it/comm)" != etcd ] || kill -9 ${it#/proc/}; done'
-        self.machines.shell(host, f"rm -rf {self.layout.data}/member; {{ {end}; }} 2>/dev/null; true")
+        self._kill_etcd_after(host, f"rm -rf {self.layout.data}/member")
+
+    def damage_database(self, host: str) -> None:
+        """Replace a member's database with a file that etcd cannot open, and kill it. Its WAL stays."""
+        database = f"{self.layout.data}/member/snap/db"
+        self._kill_etcd_after(host, f"head -c 65536 /dev/urandom >{database}.bad && mv {database}.bad {database}")
+
+    def _kill_etcd_after(self, host: str, command: str) -> None:
+        kill = 'for it in /proc/[0-9]*; do [ "$(cat $it/comm)" != etcd ] || kill -9 ${it#/proc/}; done'
+        self.machines.shell(host, f"{command} || exit 1; {{ {kill}; }} 2>/dev/null; true")
 
     # -- the judges
 

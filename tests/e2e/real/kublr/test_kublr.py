@@ -54,7 +54,8 @@ def test_aided_restore_and_its_rollback(scene, laptop, without_admin_kubeconfig)
 
 
 def test_manual_restore_takes_over_from_a_rollback_without_a_quorum(scene, laptop, tmp_path):
-    each(scene.real.hosts.masters[:2], lambda host: scene.real.destroy_data(host.name))
+    # A removed directory would not do: whether kubelet has made a new one by then decides which refusal follows.
+    each(scene.real.hosts.masters[:2], lambda host: scene.real.damage_database(host.name))
     succeeds(laptop, *scene.restore, "--strategy", "manual")
     scene.ends_restored()
 
