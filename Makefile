@@ -32,6 +32,7 @@ Measure (see docs/benchmarks.md):
 Maintain:
   make docs            the site: build/site/index.html; docs-reference and docs-pictures regenerate tracked files
   make release         dist/: wheel, source, pex, manual pages, completions, SHA256SUMS
+  make record-release  record new options, keys and host scripts, which later releases must keep
   make constraints     pin the newest Python packages for the tests
   make kubernetes-schema  regenerate the table of built-in kinds from Kubernetes' Go modules
 endef
@@ -87,17 +88,16 @@ sim: $(VENV_READY)
 programs:
 	@sh tests/integration/programs.sh
 
-# The demo runs apart: probes in other tests would take its processes for their own host's.
 integration: $(VENV_READY) programs
-	$(PYTEST) -n 4 --dist loadfile -m 'not e2e and not soak' --ignore tests/integration/demo tests/integration
-	$(PYTEST) -n 2 -m 'not e2e' tests/integration/demo
+	$(PYTEST) -n 4 --dist loadfile -m 'not e2e and not soak' tests/integration
 
 e2e-prepare:
 	@sh tests/e2e/prepare.sh
 
+# The demo runs apart: probes in other tests would take its processes for their own host's.
 e2e-machine: $(PUBLISH_READY)
 	$(PYTEST) -n 2 --dist loadfile -m 'e2e and not soak' --ignore tests/integration/demo tests/integration
-	$(PYTEST) -n 2 -m e2e tests/integration/demo
+	$(PYTEST) -n 2 tests/integration/demo
 	$(PYTEST) -m 'not soak' tests/e2e/test_*.py
 
 # --- Soak runs ---
@@ -118,13 +118,16 @@ test-versions: $(VENV_READY) programs
 
 # --- Maintenance ---
 
-.PHONY: constraints kubernetes-schema release
+.PHONY: constraints kubernetes-schema record-release release
 # Without pins, a new release of any package fails the tests of a commit that passed the day before.
 constraints:
 	python3 -m venv .cache/newest
 	.cache/newest/bin/pip install --quiet --disable-pip-version-check '.[dev]'
 	.cache/newest/bin/pip freeze --exclude etcd-orchestrator >tests/constraints.txt
 	rm -r .cache/newest
+
+record-release: $(VENV_READY)
+	.venv/bin/python -m tools.release
 
 # With Go and a Go module proxy.
 kubernetes-schema: $(VENV_READY)

@@ -21,6 +21,7 @@ from tools.demo.hosts import LAPTOP_NAMESPACES
 
 PROJECT = Path(__file__).parents[3]
 STORY_S = 60
+pytestmark = pytest.mark.e2e
 
 
 @pytest.fixture
@@ -83,7 +84,6 @@ def test_story_without_namespaces_in_a_path_with_a_space(folder: Path) -> None:
     assert {path.name for path in folder.iterdir()} <= {"README", "cache", "inventory.yml", "laptop", "snapshot.db"}
 
 
-@pytest.mark.e2e
 def test_restore_typed_by_hand(folder: Path) -> None:
     """Every command of the runbook, typed on its host, ends as the runbook says; then the cluster has the backup."""
     with demo(folder, "--keys", "500", "--by-hand") as process:
@@ -105,7 +105,6 @@ def test_newcomer_needs_no_manual(folder: Path) -> None:
     assert len(re.findall(r"master-\d: 500 of 500 ConfigMaps as in the backup, 0 others", output)) == 3
 
 
-@pytest.mark.e2e
 def test_shell_before_the_restore(folder: Path) -> None:
     with demo(folder, "--keys", "100", "--yourself", "--keep") as process:
         output, _ = process.communicate(timeout=10 * STORY_S)
@@ -123,7 +122,6 @@ def test_shell_before_the_restore(folder: Path) -> None:
         (signal.SIGKILL, ("--no-namespaces",)),
     ],
 )
-@pytest.mark.e2e
 def test_ended_early(folder: Path, number: signal.Signals, options: tuple[str, ...]) -> None:
     """Ctrl-C reaches the whole process group; the other signals only the demo's first process.
 
