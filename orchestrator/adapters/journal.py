@@ -16,6 +16,11 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
+from orchestrator.formats import FormatError, check_format
+
+JOURNAL_FORMAT = 1
+"""Each `attempt` event has the format of the events that follow it. Without a number it is 1."""
+
 
 class FileJournal:
     """Appends to ``folder/journal.jsonl``. Implements ``ports.Journal``.
@@ -71,13 +76,26 @@ def is_abandoned(folder: Path, attempt: str) -> bool:
 def read_journal(folder: Path) -> Iterator[dict[str, Any]]:
     """Yield the events of a run, in order.
 
-    Two kinds are not the run's own: ``torn``, a line that was cut short, and ``damaged``, a line that was whole
-    once and whose checksum no longer matches.
+    Three kinds are not the run's own: ``torn``, a line that was cut short; ``damaged``, a line whose checksum no longer
+    matches; and ``unreadable``, which stands for a whole attempt in a format that this release does not know.
     """
-    path = folder / "journal.jsonl"
+    is_readable = True
+    for event in _read_events(folder / "journal.jsonl"):
+        if event["kind"] == "attempt":
+            try:
+                check_format(event.get("format", 1), JOURNAL_FORMAT)
+                is_readable = True
+            except FormatError as error:
+                is_readable = False
+                yield {"kind": "unreadable", "reason": f"an attempt in the journal is {error}"}
+        if is_readable:
+            yield event
+
+
+def _read_events(path: Path) -> Iterator[dict[str, Any]]:
     if not path.exists():
         return
-    lines = path.read_text(encoding="utf-8", errors="replace").split("\n")
+    lines = path.read_text(encoding="utf-8-sig", errors="replace").split("\n")
     events = [_event(line) for line in lines[:-1]]
     for number, event in enumerate(events, start=1):
         following = events[number] if number < len(events) else None

@@ -16,6 +16,7 @@ from orchestrator.app.snapshot_locations import open_location
 from orchestrator.core.snapshots.host_files import BYTES_MAX, About, HostFile
 from orchestrator.core.snapshots.locations import IDENTITY, Local, Location, parse_location
 from orchestrator.errors import UsageError
+from orchestrator.formats import NewerFormatError
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,6 +40,8 @@ async def open_archive(address: str, cluster: Cluster) -> Archive:
                 raise UsageError(f"{location} is too large for an archive of `backup --with-secrets`")
     try:
         about, files = read_archive(_clear(bytes(content), str(location)))
+    except NewerFormatError as error:
+        raise UsageError(f"the archive {location} is {error}") from error
     except (ValueError, OSError) as error:
         raise UsageError(f"{location} is not an archive of `backup --with-secrets`: {error}") from error
     return Archive(_absolute(location), about, files)

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import asyncio
+import sys
 from collections.abc import Callable, Iterable
+from contextlib import nullcontext
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -11,9 +13,9 @@ from orchestrator.adapters.clock import SystemClock
 from orchestrator.adapters.stores.folder import backups_in
 from orchestrator.adapters.stores.master import backups_on
 from orchestrator.app.snapshot_locations import master_of, open_away
-from orchestrator.core.snapshots.backups import Kept, lone_snapshot, newest_of
+from orchestrator.core.snapshots.backups import Kept, lone_snapshot, newest_of, passed_over
 from orchestrator.core.snapshots.locations import Folder, Latest, Local, Location, OnHost
-from orchestrator.core.text import at_utc
+from orchestrator.core.text import at_utc, printable
 from orchestrator.errors import NextStep, UsageError, ours
 
 if TYPE_CHECKING:
@@ -39,7 +41,9 @@ async def newest_at(
     """The newest good backup of the cluster of that name in a folder, wherever it is. Raises OrchestratorError."""
     following = ours("backup list", str(place))
     clock = cluster.clock if cluster else SystemClock()
-    found = pick(await backups_at(place, cluster, name), name, str(place), following, clock.time())
+    backups = await backups_at(place, cluster, name)
+    found = pick(backups, name, str(place), following, clock.time())
+    _warn_of(cluster, (f"{place.child(backup.file)}: {backup.fault}" for backup in passed_over(backups, found)))
     return place.child(found.file), found
 
 
@@ -71,21 +75,34 @@ async def latest_scheduled(cluster: Cluster, pick: Pick = newest_of) -> tuple[Lo
     from orchestrator.core.snapshots.schedules import folder_of
 
     name = cluster.inventory.cluster
-    schedules, _ = await look_at_schedules(cluster)
+    schedules, silent = await look_at_schedules(cluster)
+    _warn_of(cluster, (f"the backups on {host}: {why}" for host, why in silent.items()))
     places = [OnHost(host, folder_of(name, schedule.folder)) for host, schedule in schedules.items()]
-    answers = await asyncio.gather(*(_of_schedule(place, cluster) for place in places))
+    answers = await asyncio.gather(
+        *(_of_schedule(place, cluster, is_expected=bool(schedules[place.host].name)) for place in places)
+    )
     every = [it for found in answers for it in found]
     best = pick(every, name, "the folders of the masters' schedules", ours("backup status"), cluster.clock.time())
+    for place, backups in zip(places, answers, strict=True):
+        _warn_of(cluster, (f"{place.child(backup.file)}: {backup.fault}" for backup in passed_over(backups, best)))
     place = next(place for place, found in zip(places, answers, strict=True) if best in found)
     return place.child(best.file), best
 
 
-async def _of_schedule(place: OnHost, cluster: Cluster) -> tuple[Kept, ...]:
-    """The cluster's backups on a master; none if it has no such folder."""
+async def _of_schedule(place: OnHost, cluster: Cluster, *, is_expected: bool) -> tuple[Kept, ...]:
+    """List the cluster's backups on a master. One that has never taken any may have no such directory."""
     try:
         return await backups_at(place, cluster, cluster.inventory.cluster)
-    except UsageError:
+    except UsageError as error:
+        _warn_of(cluster, [f"the backups on {error.message}"] if is_expected else [])
         return ()
+
+
+def _warn_of(cluster: Cluster | None, skipped: Iterable[str]) -> None:
+    """Name what may be newer than the chosen backup. `--quiet` does not hide this: older data would be restored."""
+    for text in skipped:
+        with cluster.reporter.aside() if cluster else nullcontext():
+            print(f"warning: passed over {printable(text)}", file=sys.stderr)
 
 
 def _told(cluster: Cluster, location: Location, found: Kept) -> Location:

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 from orchestrator.app.refusals import refuse_blocked, refuse_claimed
 from orchestrator.core.checks import Method, check_all
-from orchestrator.core.checks.backup_facts import changed_since
+from orchestrator.core.checks.backup_facts import check_metadata
 from orchestrator.core.checks.cluster import hook_missing
 from orchestrator.core.checks.hosts import no_answer
 from orchestrator.core.hosts.completion import NodeAddresses, complete
@@ -17,7 +17,6 @@ from orchestrator.core.hosts.etcd_tools import Tool, ToolPlace
 from orchestrator.core.inventory.declared import HookPlace, VolumesHook
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.finding import Finding, in_order, overridden
-from orchestrator.core.snapshots.backups import read_facts
 from orchestrator.core.text import count
 from orchestrator.engine.observe import Seen
 from orchestrator.errors import UsageError
@@ -66,8 +65,8 @@ async def check(
     seen = await cluster.observe(all_must_answer=all_must_answer)
     cluster.inventory = complete(cluster.inventory, seen.views, nodes or {})
     findings = check_all(cluster.inventory, snapshot, seen.views, overrides, method)
-    if snapshot and (facts := read_facts(kept_facts)):
-        changed = changed_since(facts, snapshot, cluster.inventory, seen.views)
+    if snapshot and kept_facts.strip():
+        changed = check_metadata(kept_facts, snapshot, cluster.inventory, seen.views)
         findings = in_order((*findings, *(overridden(finding, overrides) for finding in changed)))
     findings = in_order((*findings, *no_answer(cluster.inventory, seen.reasons, seen.slow)))
     if "volumes-policy" not in overrides:  # without a restore no hook runs

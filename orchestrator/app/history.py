@@ -6,10 +6,9 @@ import asyncio
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
-from orchestrator import __version__
 from orchestrator.adapters.journal import read_journal
 from orchestrator.app.cluster import Cluster
-from orchestrator.app.host_plans import other_version, read_plans
+from orchestrator.app.host_plans import read_plans
 from orchestrator.app.identity import run_folder
 from orchestrator.app.refusals import refuse_blocked
 from orchestrator.core.checks import left_out
@@ -22,7 +21,7 @@ from orchestrator.core.model.plan import Plan
 from orchestrator.core.plans.agreed import (
     agreed_plan,
     credible,
-    foreign_parts,
+    foreign_policy,
     heard,
     likely_plan,
     open_runs,
@@ -120,14 +119,11 @@ def known_plans(plan: Plan) -> set[str]:
 
 
 def refuse_foreign(cluster: Cluster, plan: Plan) -> None:
-    """Raises HaltedError if a plan that only its hosts know would run anything that is not ours."""
-    found = foreign_parts(plan, cluster.inventory, cluster.scripts)
-    if found and plan.tool_version != __version__:
-        raise HaltedError(other_version(plan.run, plan.tool_version))
-    if found:
+    """Raise HaltedError if a plan that only its hosts know has another volume hook than the operator's inventory."""
+    if foreign := foreign_policy(plan, cluster.inventory):
         raise HaltedError(
             f"the masters' plan of run {plan.run} has parts that are not from this program or from your inventory: "
-            f"{listed(found)}; resume from the laptop that began the run, or with its inventory"
+            f"{listed(foreign)}; use the laptop that began the run, or its inventory"
         )
 
 

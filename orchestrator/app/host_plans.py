@@ -3,15 +3,16 @@
 from __future__ import annotations
 
 import hashlib
-import json
-import re
 from collections import Counter
 from collections.abc import Mapping
 
 from orchestrator.app.cluster import Cluster
 from orchestrator.core.model.plan import Plan
+from orchestrator.core.model.stored_plan import parse_plan
+from orchestrator.core.text import printable
 from orchestrator.errors import HaltedError
 from orchestrator.etcd.weight import TOO_HEAVY, WEIGHT_MAX, model_weight
+from orchestrator.formats import FormatError
 from orchestrator.ports import HostError
 
 _BYTES_MAX = 32 << 20
@@ -53,28 +54,11 @@ async def read_plans(cluster: Cluster, run: str, sha256s: Mapping[str, str]) -> 
 
 
 def _parse(text: bytes, run: str) -> Plan:
-    """Parse a plan from a host. Raises HaltedError if another version of this program made it."""
+    """Parse a plan from a host. Raises HaltedError."""
     try:
-        plan = Plan.model_validate(json.loads(text))
-    except (ValueError, RecursionError) as error:
-        raise HaltedError(other_version(run, _version_in(text))) from error
+        plan = parse_plan(text)
+    except FormatError as error:
+        raise HaltedError(f"the plan of run {run} is {printable(str(error))}") from error
     if plan.run != run:
         raise HaltedError(f"the plan in the folder of run {run} is not its own")
     return plan
-
-
-def _version_in(text: bytes) -> str:
-    try:
-        found = json.loads(text)
-    except (ValueError, RecursionError):
-        return "unknown"
-    version = str(found.get("tool_version")) if isinstance(found, dict) else ""
-    return version if re.fullmatch(r"[0-9][0-9a-z.+]{0,30}", version) else "unknown"
-
-
-def other_version(run: str, version: str) -> str:
-    """The words for a plan that another version of this program has made."""
-    return (
-        f"run {run} was planned by orchestrator {version}; this version cannot carry out its plan; "
-        f"install orchestrator {version} to resume it"
-    )

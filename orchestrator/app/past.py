@@ -8,7 +8,7 @@ from orchestrator.core.model.plan import Plan
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.runs import past
 from orchestrator.core.runs.late import next_phase
-from orchestrator.core.runs.past import PastRun, Seen
+from orchestrator.core.runs.past import RunHistory, Seen
 from orchestrator.errors import HaltedError
 
 
@@ -28,15 +28,16 @@ async def find_with_plan(cluster: Cluster, run: str | None) -> tuple[RunState, P
     return state, plan
 
 
-async def look_back(cluster: Cluster, most: int | None = None) -> tuple[PastRun, ...]:
-    """The runs that the masters know, the newest first; at most so many. A plan that this version cannot read is
-    mentioned and left out."""
-    seen = []
+async def look_back(cluster: Cluster, most: int | None = None) -> RunHistory:
+    """Read the runs that the masters know, or the ``most`` newest."""
+    seen, unreadable = [], {}
     for run in (await past_runs(cluster))[:most]:
         state = state_of(run, await ask_hosts(cluster, run, cluster.inventory.masters), cluster)
         try:
             seen.append(Seen(await state.plan(cluster), state.records, state.undone_by))
         except HaltedError as error:
             if state.plan_hosts:
-                cluster.reporter.note(f"run {run} is not shown: {error.message}")
-    return past.past_runs(seen)
+                unreadable[run] = error.message
+            elif any(state.records.values()):  # without a plan or a marker, the run never began
+                unreadable[run] = f"the plan of run {run} is missing on every master"
+    return RunHistory(past.past_runs(seen, unreadable), unreadable)

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from typing import TypedDict, Unpack
 
 from orchestrator import __version__
+from orchestrator.adapters.build import build_id
 from orchestrator.app.cluster import Cluster
 from orchestrator.core.hosts.view import MasterView
 from orchestrator.core.model.finding import Finding
@@ -52,6 +53,7 @@ def plan_with_header(
         run=run,
         made_at_utc=cluster.clock.now_utc(),
         tool_version=__version__,
+        tool_build=build_id(),
         inventory=cluster.inventory,
         facts=facts_of(cluster.inventory, views),
         host_keys={name: cluster.host_key(name) for name in cluster.remotes},

@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-import json
 import logging
 import os
 from pathlib import Path
 
-from orchestrator import __version__
+from orchestrator.adapters.build import this_release
 from orchestrator.adapters.clock import SystemClock
 from orchestrator.adapters.journal import read_journal
 from orchestrator.adapters.stores.spool import refused
@@ -23,6 +22,8 @@ from orchestrator.core.runs.markers import number
 from orchestrator.core.runs.status import is_released
 from orchestrator.core.runs.timeline import all_attempts
 from orchestrator.core.snapshots.rehearsal import Rehearsal
+from orchestrator.errors import UsageError
+from orchestrator.formats import NewerFormatError
 
 FILES = {"report.html": HTML, "report.md": MARKDOWN}
 DOCUMENT = "report.json"
@@ -67,7 +68,9 @@ async def make_again(cluster: Cluster, run: str | None) -> tuple[Report, Path]:
 def _known(folder: Path, state: RunState) -> Report | None:
     """The report that this laptop has written at the end of the newest attempt. It has the proof, too."""
     try:
-        found = read_report(json.loads((folder / DOCUMENT).read_text(encoding="utf-8")))
+        found = read_report((folder / DOCUMENT).read_bytes())
+    except NewerFormatError as error:
+        raise UsageError(f"{folder / DOCUMENT} is {error}") from error
     except (OSError, ValueError):
         return None
     is_newest = bool(found.attempts) and number(found.attempts[-1].attempt) == state.newest_attempt
@@ -85,7 +88,7 @@ def write(folder: Path, report: Report) -> Path:
 def write_rehearsal(folder: Path, address: str, found: Rehearsal) -> Path:
     """Write the three files of a rehearsal; return the HTML page. Raises UsageError."""
     templates = read_templates()
-    about = {"when": SystemClock().now_utc(), "who": f"{laptop()}, with orchestrator {__version__}"}
+    about = {"when": SystemClock().now_utc(), "who": f"{laptop()}, with orchestrator {this_release()}"}
     texts = {DOCUMENT: rehearsal_json(address, found).model_dump_json(indent=2)}
     for kind in ("html", "md"):
         texts[f"report.{kind}"] = rehearsal_page(templates, f"report/rehearsal.{kind}", address, found, about)

@@ -4,26 +4,32 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
+from orchestrator import __version__
+from orchestrator.adapters.build import this_release
 from orchestrator.app.cluster import Cluster
 from orchestrator.app.history import Known, RunState, know_run
 from orchestrator.app.takeover import await_silence
 from orchestrator.app.workers import with_current_workers
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.model.step_name import PhaseName
+from orchestrator.core.plans.agreed import foreign_parts
 from orchestrator.core.plans.leave_out import refuse_minority
 from orchestrator.core.runs.late import late_masters, why_not_late
 from orchestrator.core.runs.phases import open_phase
 from orchestrator.core.runs.status import blank_masters, forgotten, is_released
-from orchestrator.core.runs.way_out import way_out
-from orchestrator.core.text import listed
+from orchestrator.core.runs.way_out import meaning_of, way_out
+from orchestrator.core.text import listed, printable
 from orchestrator.errors import HaltedError, LockedError, RefusedError, ours
+from orchestrator.formats import NEWER, is_newer
 
 
 async def prepare_resume(cluster: Cluster, run: str | None) -> tuple[Known, Plan]:
     """Return the run once nobody holds it, and the plan for this attempt. Raises OrchestratorError."""
-    known = await await_silence(cluster, await know_run(cluster, run, resumes=True))
+    known = await know_run(cluster, run, resumes=True)
+    refuse_unrunnable(known)
+    known = await await_silence(cluster, known)
     state, late = known.state, known.cluster.late
-    refuse_undone(state)
+    refuse_unrunnable(known)  # the wait may have read the plan again
     if ended_before_replacement(known.plan, state):
         return known, known.plan
     refuse_forgetful(known.plan, state, late)
@@ -37,6 +43,31 @@ def ended_before_replacement(plan: Plan, state: RunState) -> bool:
     blank = blank_masters(plan, state.records)
     is_new = bool(blank) and state.attempts.keys().isdisjoint(blank)
     return is_new and is_released(plan, state.records) and not late_masters(plan, state.records)
+
+
+def refuse_unrunnable(known: Known) -> None:
+    """Raise OrchestratorError if the run is undone, or if this release cannot or must not run its plan."""
+    plan, cluster = known.plan, known.cluster
+    refuse_undone(known.state)
+    following = way_out(plan, _phase(plan, known.state))
+    if not plan.can_run:
+        if is_released(plan, known.state.records):
+            raise RefusedError(f"run {plan.run} is complete: there is nothing to resume", ours("runs"))
+        raise HaltedError(
+            f"run {plan.run} was planned by release e244001, whose steps this release cannot continue; "
+            f"{meaning_of(following)}",
+            following,
+        )
+    foreign = () if known.is_ours else foreign_parts(plan, cluster.inventory, cluster.scripts)
+    if foreign and is_newer(plan.tool_version, __version__):
+        raise HaltedError(f"the plan of run {plan.run} is by {printable(plan.made_by)}: {NEWER}", following)
+    if foreign:
+        raise HaltedError(
+            f"the masters' plan of run {plan.run} has parts that are not from this program or from your inventory: "
+            f"{listed(foreign)}; it names {printable(plan.made_by)}, and this is {this_release()}; resume from the "
+            f"laptop that began the run, or with its build and inventory; otherwise {meaning_of(following)}",
+            following,
+        )
 
 
 def refuse_undone(state: RunState) -> None:

@@ -11,7 +11,8 @@ from pathlib import Path
 from typing import TypedDict, Unpack
 
 from orchestrator import __version__
-from orchestrator.adapters.journal import FileJournal, read_journal
+from orchestrator.adapters.build import build_id
+from orchestrator.adapters.journal import JOURNAL_FORMAT, FileJournal, read_journal
 from orchestrator.adapters.source import BytesSource
 from orchestrator.app.cluster import Cluster
 from orchestrator.app.down import down_before
@@ -39,7 +40,6 @@ from orchestrator.engine.coordinator import Coordinator
 from orchestrator.engine.hooks import Hooks
 from orchestrator.engine.transfer import Transfers
 from orchestrator.errors import InterruptedRunError, LockedError, OrchestratorError, again, ours
-from orchestrator.etcd.frozen import canonical_json
 
 
 @dataclass(frozen=True, slots=True)
@@ -118,7 +118,7 @@ async def _run_attempt(
         clock=cluster.clock,
         journal=journal,
         reporter=cluster.reporter,
-        plan_source=BytesSource(canonical_json(stored or plan).encode()),
+        plan_source=BytesSource((stored or plan).text),
         open_source=sources.open,
         ask=lambda pause: _ask(cluster, pause, answers),
         hooks=Hooks(plan, name, cluster.remotes, cluster.clock, here(journal.folder, name, cluster.clock), answers),
@@ -158,8 +158,9 @@ def _begin_journal(cluster: Cluster, plan: Plan, attempt: str) -> FileJournal:
         path = journal.folder / "plan.json"
         path.touch(mode=0o600)
         path.chmod(0o600)  # an earlier attempt's plan is replaced
-        path.write_text(canonical_json(plan), encoding="utf-8")
-        journal.write("attempt", attempt=attempt, laptop=laptop(), plan_sha256=plan.sha256, tool_version=__version__)
+        path.write_bytes(plan.text)
+        release = {"format": JOURNAL_FORMAT, "tool_version": __version__, "tool_build": build_id()}
+        journal.write("attempt", attempt=attempt, laptop=laptop(), plan_sha256=plan.sha256, **release)
     except OSError as error:
         raise OrchestratorError(
             f"cannot write the journal on this laptop: {error.strerror}: {error.filename or 'its disk'}; "

@@ -4,21 +4,29 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from orchestrator import __version__
 from orchestrator.adapters.templates import read_templates
 from orchestrator.app.checking import check, method_of
 from orchestrator.app.cluster import Cluster
+from orchestrator.app.planning import check_options, method_options
 from orchestrator.app.refusals import refuse_blocked, refuse_claimed
 from orchestrator.app.takeover import find_predecessor
 from orchestrator.core.checks.bump import why_stale
 from orchestrator.core.model.plan import MasterFacts, Plan
+from orchestrator.core.model.stored_plan import parse_plan
 from orchestrator.core.plans.summary import facts_of
-from orchestrator.errors import NotConfirmedError, UsageError, ours, program
+from orchestrator.core.text import printable
+from orchestrator.errors import NextStep, NotConfirmedError, UsageError, ours, program
 from orchestrator.etcd.frozen import canonical_json
+from orchestrator.formats import FormatError, NewerFormatError
 
 
 async def refuse_stale(cluster: Cluster, plan: Plan) -> None:
     """Raises NotConfirmedError if a fact that a saved plan depends on has changed, RefusedError if a check blocks."""
+    if not plan.can_run:
+        raise NotConfirmedError(
+            "the saved plan is stale, make a new one: release e244001 made it, and this release cannot run its steps",
+            _plan_again(plan),
+        )
     method = method_of(plan.strategy, plan.tool, plan.undoes)
     if plan.undoes:
         await find_predecessor(cluster, plan.undoes)
@@ -32,7 +40,13 @@ async def refuse_stale(cluster: Cluster, plan: Plan) -> None:
     if why := why_stale(plan.bump, plan.inventory, checked.seen.views, method):
         changed.append(why)
     if changed:
-        raise NotConfirmedError(f"the saved plan is stale, make a new one: {'; '.join(changed)}")
+        raise NotConfirmedError(f"the saved plan is stale, make a new one: {'; '.join(changed)}", _plan_again(plan))
+
+
+def _plan_again(plan: Plan) -> NextStep:
+    options = check_options(plan.inventory, plan.snapshot_path, plan.overrides, plan.undoes)
+    options += method_options(plan.strategy, plan.tool)
+    return ours("plan", *options)
 
 
 def _changes(cluster: Cluster, plan: Plan, now: tuple[MasterFacts, ...]) -> list[str]:
@@ -65,7 +79,7 @@ def _reach(plan: Plan) -> str:
 
 def write_plan(plan: Plan, path: Path) -> None:
     """Saves a plan, readable by its owner only. Raises UsageError."""
-    _write(path, canonical_json(plan) + "\n", "plan")
+    _write(path, plan.text.decode() + "\n", "plan")
 
 
 def write_runbook(plan: Plan, path: Path) -> None:
@@ -86,9 +100,11 @@ def _write(path: Path, text: str, what: str) -> None:
 def read_plan(path: Path) -> Plan:
     """Read a saved plan. Raises UsageError."""
     try:
-        return Plan.model_validate_json(path.read_text(encoding="utf-8"))
+        return parse_plan(path.read_bytes())
     except OSError as error:
         raise UsageError(f"cannot read the plan {path}: {error.strerror}", program("ls", "-l", str(path))) from error
-    except ValueError as error:
-        text = f"{path} is not a plan that orchestrator {__version__} can read: make a new one"
+    except NewerFormatError as error:
+        raise UsageError(f"the plan {path} is {error}") from error
+    except FormatError as error:
+        text = f"{path} is not a plan that can be read: it is {printable(str(error))}; make a new one"
         raise UsageError(text, program("orchestrator", "plan", "--help")) from error

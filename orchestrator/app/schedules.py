@@ -18,6 +18,7 @@ from orchestrator.core.snapshots.schedule_status import MasterSchedule, read_sch
 from orchestrator.core.snapshots.schedules import Terms, diff, paths_of, wanted
 from orchestrator.core.text import one_per_line, printable
 from orchestrator.errors import RefusedError, UnreachableError, UsageError, again
+from orchestrator.formats import FormatError
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,8 +39,11 @@ async def look_at_schedules(cluster: Cluster) -> tuple[dict[str, MasterSchedule]
     for host, answer in zip(masters, answers, strict=True):
         if answer.failure or answer.exit_code != 0:
             silent[host.name] = answer.detail or str(answer.failure or f"exit {answer.exit_code}")
-        else:
+            continue
+        try:
             found[host.name] = read_schedule(host.name, answer.text)
+        except FormatError as error:
+            silent[host.name] = f"its schedule is {error}"
     return found, silent
 
 

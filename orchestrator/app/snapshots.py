@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from orchestrator.adapters.snapshot_file import open_snapshot, verify_snapshot
 from orchestrator.app.located import Located, reading
-from orchestrator.core.snapshots.inspection import Inspection, ids_of
+from orchestrator.core.snapshots.inspection import Inspection, SnapshotDetails, ids_of
 from orchestrator.errors import UsageError, program
 from orchestrator.etcd.contents import ContentsReader
 from orchestrator.etcd.details import bumped, read_details
@@ -37,7 +37,11 @@ def inspect_file(
     return Inspection(
         path=source.address,
         snapshot=found.facts,
-        details=read_details(found.database, found.keys),
+        details=SnapshotDetails(
+            **read_details(found.database, found.keys).model_dump(),
+            storage_version=found.facts.storage_version,
+            downgrade_to=found.facts.downgrade_to,
+        ),
         contents=reader.result(),
         ids=ids,
         bump=None if bump is None else bumped(found.keys, bump),

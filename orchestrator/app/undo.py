@@ -27,7 +27,7 @@ from orchestrator.core.plans.leave_out import fit_quorum
 from orchestrator.core.plans.undo import abort, finish, rollback, unlock
 from orchestrator.core.plans.undo.finish import NothingLeftError
 from orchestrator.core.plans.undo.target import Undone, lost_by_undo, seconds, with_member_paths
-from orchestrator.core.runs.past import PastRun, finished_with
+from orchestrator.core.runs.past import PastRun, RunHistory, finished_with
 from orchestrator.core.runs.status import is_released
 from orchestrator.core.text import count
 from orchestrator.core.timeouts import SETTLE_WAIT_S
@@ -63,20 +63,30 @@ async def plan_undo(cluster: Cluster, kind: Kind, run: str | None, overrides: fr
 
     Without ``run``, it undoes the run that holds the masters; a rollback or finish falls back to the newest that fits.
     """
-    runs = await look_back(cluster) if kind in ("rollback", "finish") else ()
+    history = await look_back(cluster) if kind in ("rollback", "finish") else RunHistory()
+    runs = history.runs
     if kind in ("abort", "unlock") or run or await open_run(cluster, None):
         return await _plan_undo(cluster, kind, _last_undo(run, runs) if kind == "finish" else run, runs, overrides)
     fitting = [past for past in runs if past.plan.kind in _FITS[kind] and not past.undone_by]
+    _refuse_guess(kind, history, fitting[0] if fitting else None)
     if kind == "rollback" and fitting:
         return await _plan_undo(cluster, kind, fitting[0].plan.run, runs, overrides)
     for past in fitting:
         if not past.finished_by:
+            _refuse_guess(kind, history, past)
             with suppress(NothingLeftError):
                 return await _plan_undo(cluster, kind, past.plan.run, runs, overrides, sweeps=True)
     if fitting:
         raise NothingLeftError(f"run {fitting[0].plan.run} has nothing left to delete", ours("runs"))
     cluster.refuse_silent_masters()
     raise UsageError(f"no run on any host to {kind}", ours("runs"))
+
+
+def _refuse_guess(kind: Kind, history: RunHistory, candidate: PastRun | None) -> None:
+    """Raise RefusedError if an unreadable run is newer than the one that the command would choose."""
+    for run, why in history.unreadable.items():
+        if candidate is None or run > candidate.plan.run:
+            raise RefusedError(f"cannot tell which run to {kind}: {why}; to {kind} another run, name it", ours("runs"))
 
 
 def _last_undo(run: str | None, runs: Sequence[PastRun]) -> str | None:

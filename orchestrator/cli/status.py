@@ -128,7 +128,8 @@ async def _show_runs(cluster: Cluster, inventory: Path, most: int | None, *, as_
         return
     first = f"{'Last runs' if most else 'Runs'} on {cluster.inventory.cluster}"
     first = f"No run is open. {first}" if most else first
-    print_runs(stdout(), f"{first}:" if found else f"{first}: none", found, cluster.clock.time(), inventory, silent)
+    title = f"{first}:" if found.runs or found.unreadable else f"{first}: none"
+    print_runs(stdout(), title, found, cluster.clock.time(), inventory, silent)
     print_down(stdout(), down)
     if most:
         print_lines(stdout(), ("", f"How the cluster is: {ours('check').line(str(inventory))}"))

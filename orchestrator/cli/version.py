@@ -5,15 +5,15 @@ from __future__ import annotations
 import platform
 from importlib.metadata import PackageNotFoundError, version
 
-from orchestrator import __version__
-
 PACKAGES = ("asyncssh", "cryptography", "pydantic", "rich", "typer", "obstore")
 
 
 def versions() -> str:
     """The program's version, then Python, the system and the packages: one line each."""
+    from orchestrator.adapters.build import this_release
+
     system = f"{platform.system()} {platform.release()} {platform.machine()}"
-    lines = [f"orchestrator {__version__}", f"python {platform.python_version()}", system]
+    lines = [f"orchestrator {this_release()}", f"python {platform.python_version()}", system]
     return "\n".join((*lines, *(f"{name} {_version(name)}" for name in PACKAGES)))
 
 

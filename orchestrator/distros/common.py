@@ -33,6 +33,7 @@ from orchestrator.core.model.finding import Finding, Severity, block
 from orchestrator.core.runs.markers import parse_attempts, parse_bumps, parse_hold, parse_run
 from orchestrator.core.text import printable, whole_number
 from orchestrator.distros.member_answers import parse_live, parse_trust
+from orchestrator.formats import NEWER, NewerFormatError, check_format
 
 FACTS = {
     "lib/host_facts.sh": "bumped_to fib_trie hostname hosts if_inet6 kill_user_processes listens missing_tools names"
@@ -265,10 +266,13 @@ def parse_claim(text: str, silent_s: str) -> Claim:
     silent = None if silent_s.strip() == "ended" else int(silent_s) if _SECONDS.fullmatch(silent_s.strip()) else 0
     try:
         claim = json.loads(text)
+        check_format(claim.get("format", 1), newest=1)
         told = (claim["attempt"], claim["laptop"], claim["taken_at_utc"])
         attempt, laptop, taken = (printable(str(it)[:99]) for it in told)
         if run := parse_run(str(claim["run"])):
             return Claim(run, attempt, laptop, taken, silent)
-    except (ValueError, KeyError, TypeError, RecursionError):
+    except NewerFormatError:
+        return Claim("unknown", "", f"unknown (its claim is {NEWER})", "an unknown time", silent)
+    except (ValueError, KeyError, AttributeError, RecursionError):
         pass
     return Claim("unknown", "", "unknown (damaged claim)", "an unknown time", silent)

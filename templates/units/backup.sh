@@ -2,6 +2,7 @@
 # Written by orchestrator: one backup of etcd of the cluster {{ cluster }}, started by its timer. Needs nothing but this file.
 #   .last  when the newest attempt was, how it ended, and why     .good  when the last good one was, its size, seconds, name
 #   NAME.db  a backup     NAME.db.age  an encrypted one     NAME.json  what was true when it was taken, if that is known
+# format: {{ format }}
 keep='{{ keep }}' days='{{ days }}' lock=.lock last=.last
 {% include "units/begin.sh" %}
 work='{{ work }}'

@@ -7,7 +7,7 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 
 import pytest
 
-from orchestrator.app import history
+from orchestrator.app import history, resumable
 from orchestrator.app.history import RunState
 from orchestrator.core.inventory.declared import Volumes
 from orchestrator.core.model.outcome import Output, Verdict
@@ -117,6 +117,7 @@ def believe_the_first_plan(patch: Patch) -> None:
 
     patch.setattr(history, "agreed_plan", first)
     patch.setattr(history, "refuse_foreign", lambda cluster, plan: None)
+    patch.setattr(resumable, "foreign_parts", lambda *_: ())
 
 
 def believe_one_undone(patch: Patch) -> None:

@@ -419,6 +419,7 @@ def believe_the_plan_with_most_left_out(patch: Patch) -> None:
 
     patch.setattr(history, "agreed_plan", most)
     patch.setattr(history, "refuse_foreign", lambda cluster, plan: None)
+    patch.setattr(resumable, "foreign_parts", lambda *_: ())
 
 
 def believe_one_heartbeat(patch: Patch) -> None:

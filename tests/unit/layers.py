@@ -10,7 +10,7 @@ PACKAGE = Path(__file__).parents[2] / "orchestrator"
 
 
 ORDER = (
-    ("errors",),
+    ("errors", "formats"),
     ("etcd",),
     ("core.timeouts", "core.text"),
     ("core.inventory", "core.transfer"),

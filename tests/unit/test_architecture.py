@@ -31,6 +31,7 @@ EFFECTS = {
 
 OUTER = {
     "errors": set(),
+    "formats": {"pydantic", "pydantic_core"},
     "etcd": {"pydantic", "pydantic_core", "crc32c"},
     "core": {"pydantic", "pydantic_core", "jinja2"},
     "distros": {"yaml"},

@@ -35,7 +35,7 @@ from orchestrator.core.report.result import result_lines
 from orchestrator.core.report.runs import left_lines, run_rows
 from orchestrator.core.report.status import event_line, holder_lines
 from orchestrator.core.runs.markers import Records
-from orchestrator.core.runs.past import PastRun
+from orchestrator.core.runs.past import RunHistory
 from orchestrator.core.runs.result import Result
 from orchestrator.core.runs.status import PhaseState, State, phase_states
 from orchestrator.core.snapshots.backups import BackupFacts
@@ -120,7 +120,7 @@ def print_status(
 def print_runs(
     console: Console,
     first: str,
-    runs: Sequence[PastRun],
+    history: RunHistory,
     now_s: float,
     inventory: Path | str,
     silent: Sequence[str] = (),
@@ -129,10 +129,12 @@ def print_runs(
     console.print(Text(first, style="bold"))
     if silent:
         print_text(console, listed(silent), "no answer: ")
-    if runs:
+    if history.runs or history.unreadable:
         console.print()
-        print_rows(console, run_rows(runs, now_s))
-    for run in (run for run in runs if run.can):
+        print_rows(console, run_rows(history, now_s))
+    for why in history.unreadable.values():
+        print_text(console, why, "unreadable: ")
+    for run in (run for run in history.runs if run.can):
         heading(console, f"{run.plan.run} can still be undone or cleaned up")
         print_pairs(console, left_lines(run, str(inventory)))
 

@@ -9,6 +9,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from orchestrator.core.snapshots.host_files import ABOUT, About, HostFile, Kind, faults
+from orchestrator.formats import load_stored, validate_stored
 
 _LABEL = "RHT.security.selinux"
 """The name of SELinux's label in an archive (GNU tar, src/xheader.c)."""
@@ -92,7 +93,7 @@ def read_archive(content: bytes) -> tuple[About, dict[str, tuple[HostFile, ...]]
             first[host] = file
     if ABOUT not in first:
         raise ValueError(f"it has no {ABOUT}")
-    about = About.model_validate_json(first[ABOUT].content)
+    about = validate_stored(About, load_stored(first[ABOUT].content, newest=1))
     for host, files in hosts.items():
         for fault in faults(files, about.folders.get(host, ())):
             raise ValueError(f"{host}: {fault}")

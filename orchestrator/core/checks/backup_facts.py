@@ -7,8 +7,23 @@ from collections.abc import Iterator, Mapping
 from orchestrator.core.hosts.view import MasterView
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.finding import Finding, block, warn
-from orchestrator.core.snapshots.backups import BackupFacts, ScheduledFacts
+from orchestrator.core.snapshots.backups import BackupFacts, ScheduledFacts, read_facts
+from orchestrator.core.text import printable
 from orchestrator.etcd.snapshot import SnapshotFacts
+from orchestrator.formats import FormatError
+
+
+def check_metadata(
+    text: bytes, snapshot: SnapshotFacts, inventory: Inventory, views: Mapping[str, MasterView]
+) -> Iterator[Finding]:
+    """Compare the cluster with the facts file beside the snapshot, or report why that is not possible."""
+    try:
+        facts = read_facts(text)
+    except FormatError as error:
+        what = f"facts file beside the snapshot ignored: it is {printable(str(error))}"
+        yield warn("other-facts", "", what, "make sure that this is the snapshot you want")
+    else:
+        yield from changed_since(facts, snapshot, inventory, views)
 
 
 def changed_since(

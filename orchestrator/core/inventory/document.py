@@ -15,6 +15,7 @@ from pydantic import ValidationError
 from pydantic_core import ErrorDetails
 
 from orchestrator.errors import UsageError, program
+from orchestrator.formats import NEWER
 
 Path = tuple[str | int, ...]
 
@@ -185,6 +186,8 @@ def _describe(detail: ErrorDetails, place: Mapping[str, Any]) -> str:
         return "is empty; set a value or delete the line"
     if kind == "value_error":
         return str(context["error"])
+    if kind == "literal_error" and detail["loc"] == ("format",) and str(value).isdecimal() and int(str(value)) > 1:
+        return f"the file is in format {value}, {NEWER}"
     if kind in {"enum", "literal_error"}:
         choices = [str(choice) for choice in place.get("enum", (place.get("const"),))]
         return f"{value} is not one of {', '.join(choices)}{_suggestion(str(value), choices)}"

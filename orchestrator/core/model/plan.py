@@ -6,10 +6,11 @@ Values that are in files are frozen pydantic models; values that exist only in m
 from __future__ import annotations
 
 import hashlib
+from collections.abc import Mapping
 from enum import StrEnum
-from typing import Annotated, Literal
+from typing import Annotated, Any, Literal, Self
 
-from pydantic import Field
+from pydantic import Field, PrivateAttr
 
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.call import Call, Exec, Script
@@ -26,7 +27,10 @@ from orchestrator.etcd.ids import ClusterIds, predict_ids
 from orchestrator.etcd.snapshot import SnapshotFacts
 from orchestrator.etcd.volumes import Volume
 
-PLAN_FORMAT = 1
+PLAN_FORMAT = 2
+"""Format 2 adds the role `skipped` and the steps `commit.disarm`, `api.wait` and `api.controllers`."""
+MIGRATED_FORMAT = 0
+"""Marks a plan of release e244001 after its migration. It can be shown and undone, but not run, and is never stored."""
 StrategyName = Literal["aided", "manual"]
 PlanKind = Literal["restore", "workers", "join", "schedule", "put-back", "abort", "rollback", "finish", "unlock"]
 
@@ -196,6 +200,7 @@ class Plan(Frozen):
     run: str
     made_at_utc: str
     tool_version: str
+    tool_build: str = ""
     inventory: Inventory
     snapshot: SnapshotFacts | None = None
     snapshot_path: str = ""
@@ -210,11 +215,39 @@ class Plan(Frozen):
     estimate: Estimate
     files: dict[str, str]
     phases: tuple[Phase, ...]
+    _stored: bytes = PrivateAttr(b"")
+
+    @property
+    def text(self) -> bytes:
+        """The plan as it is stored: the bytes that it was read from, or else its canonical JSON."""
+        return self._stored or canonical_json(self).encode()
 
     @property
     def sha256(self) -> str:
-        """The plan's name: the sha256 of its canonical JSON."""
-        return hashlib.sha256(canonical_json(self).encode()).hexdigest()
+        """The plan's name: the sha256 of its text."""
+        return hashlib.sha256(self.text).hexdigest()
+
+    @property
+    def made_by(self) -> str:
+        """The release that made the plan."""
+        return f"orchestrator {self.tool_version}{f' (build {self.tool_build})' if self.tool_build else ''}"
+
+    @property
+    def can_run(self) -> bool:
+        """Whether this release can run the plan's steps."""
+        return self.format != MIGRATED_FORMAT
+
+    def stored_as(self, text: bytes) -> Self:
+        """Return the plan with the bytes that it was read from. Hosts and journals know a run by their sha256."""
+        plan = self.model_copy()
+        plan._stored = b"" if text == self.text else text
+        return plan
+
+    def model_copy(self, *, update: Mapping[str, Any] | None = None, deep: bool = False) -> Self:
+        """Return a copy. The stored bytes do not describe a changed plan, so a copy drops them."""
+        plan = super().model_copy(update=update, deep=deep)
+        plan._stored = b""
+        return plan
 
     @property
     def masters(self) -> tuple[str, ...]:

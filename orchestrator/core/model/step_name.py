@@ -114,7 +114,9 @@ def step_name(text: str) -> StepName | None:
     """The name of a step or of its marker, without its part; None if no plan of this version has it."""
     phase, _, rest = text.partition(".")
     name = f"{phase}.{rest.partition('.')[0]}"
-    return StepName(name) if name in tuple(StepName) else None
+    if name in tuple(StepName):
+        return StepName(name)
+    return StepName.STOP_UNIT if phase == PhaseName.STOP and rest else None  # e244001 named the step `stop.UNIT`
 
 
 def phase_of(text: str) -> PhaseName | None:

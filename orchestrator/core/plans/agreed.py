@@ -6,7 +6,8 @@ A host's word is data. No host decides alone what runs on another host or on the
   masters do not know has never begun.
 - All masters must tell one plan. A laptop that died while it left a master out has brought the shorter plan to some
   masters only; then the operator's own `--without` shows which plans belong together.
-- If this laptop does not know that plan, its scripts and its hooks must be ours, and the operator confirms it.
+- If this laptop does not know that plan, whatever it runs from the plan must be ours, and the operator confirms it.
+  An undo runs only the plan's volume hook; its scripts are those of this release.
 """
 
 from __future__ import annotations
@@ -78,7 +79,8 @@ def _is_same(one: Plan | None, other: Plan | None) -> bool:
     """Whether two plans do the same. The order in which masters were left out changes the words of what is lost."""
     if one is None or other is None:
         return False
-    return one is other or one.model_copy(update={"lost": ()}) == other.model_copy(update={"lost": ()})
+    ignored = {"lost": (), "format": 0}  # another release may have left the master out
+    return one is other or one.model_copy(update=ignored) == other.model_copy(update=ignored)
 
 
 def _variants(told: Mapping[str, Plan | None]) -> list[str]:
@@ -93,13 +95,19 @@ def _variants(told: Mapping[str, Plan | None]) -> list[str]:
     return [f"{listed(names)} {'has' if len(names) == 1 else 'have'} {what}" for what, names in hosts.items()]
 
 
+def foreign_policy(plan: Plan, inventory: Inventory) -> tuple[str, ...]:
+    """Name the plan's volume hook if it is not the one in the operator's inventory."""
+    planned = plan.inventory.policies.volumes
+    is_foreign = isinstance(planned, VolumesHook) and planned != inventory.policies.volumes
+    return ("the inventory's volumes policy",) if is_foreign else ()
+
+
 def foreign_parts(plan: Plan, inventory: Inventory, scripts: Scripts) -> tuple[str, ...]:
     """What a plan would run that is neither a script of this program nor a hook of the operator's inventory."""
     policy = inventory.policies.volumes
     hooks = (policy.hook, policy.undo) if isinstance(policy, VolumesHook) else ()
     found = [f"the script {name}" for name, text in plan.files.items() if not scripts.is_ours(name, text)]
-    if isinstance(plan.inventory.policies.volumes, VolumesHook) and plan.inventory.policies.volumes != policy:
-        found.append("the inventory's volumes policy")
+    found += foreign_policy(plan, inventory)
     acts = [step.act for phase in plan.phases for step in phase.steps]
     hooked = [act for act in acts if isinstance(act, Hook | LocalHook)]
     found += [f"the hook {quoted(it.argv)}" for it in hooked if it.argv not in hooks or not all(map(_is_told, it.env))]

@@ -13,7 +13,7 @@ from collections.abc import Collection, Sequence
 
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.hooks import LocalHook
-from orchestrator.core.model.plan import Judge, Pause, Phase, Plan, PlanKind, Probe, Push, Step
+from orchestrator.core.model.plan import PLAN_FORMAT, Judge, Pause, Phase, Plan, PlanKind, Probe, Push, Step
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.plans.summary import never_start
 from orchestrator.core.plans.volumes import with_masters
@@ -35,7 +35,8 @@ def leave_out(plan: Plan, names: Collection[str]) -> Plan:
     now = never_start(inventory, plan.strategy, plan.members)
     lost = (*(text for text in plan.lost if text not in before), *now)
     phases = fit_quorum(plan.kind, inventory, phases)
-    return plan.model_copy(update={"inventory": inventory, "phases": phases, "facts": facts, "lost": lost})
+    changes = {"inventory": inventory, "phases": phases, "facts": facts, "lost": lost}
+    return plan.model_copy(update=changes | ({"format": PLAN_FORMAT} if plan.can_run else {}))
 
 
 def refuse_minority(plan: Plan, way_out: NextStep) -> None:

@@ -62,6 +62,8 @@ def _row(it: Kept) -> tuple[str, ...]:
 
 def checked_words(it: Kept) -> str:
     """What was checked when the backup was taken."""
+    if it.unreadable:
+        return f"no: {it.fault}"
     if not it.good:
         return "no: its size has changed" if it.facts else "no facts"
     return "every page" if isinstance(it.facts, BackupFacts) else "sha256"

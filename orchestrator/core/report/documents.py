@@ -105,6 +105,7 @@ class PhaseStatus(Frozen):
 
     phase: PhaseName
     state: State
+    stand: State = Field(description="Another name of `state`.")
     done: tuple[str, ...]
     running: tuple[str, ...]
     in_doubt: tuple[str, ...]
@@ -153,6 +154,7 @@ class RunsDocument(Document):
     kind: Literal["runs"] = "runs"
     cluster: str
     runs: tuple[RunEntry, ...]
+    unreadable: dict[str, str] = Field(default_factory=dict, description="Why a run cannot be read, by its id.")
     silent: tuple[str, ...]
     down: StillDown = Field(default_factory=dict)
 

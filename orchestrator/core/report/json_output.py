@@ -138,6 +138,7 @@ def _phase(it: PhaseState) -> PhaseStatus:
     return PhaseStatus(
         phase=it.phase.name,
         state=it.state,
+        stand=it.state,
         done=it.hosts[State.DONE],
         running=it.hosts[State.RUNNING],
         in_doubt=it.hosts[State.DOUBT],

@@ -15,7 +15,7 @@ from orchestrator.core.runs.markers import Records
 from orchestrator.core.runs.phases import point_of_no_return
 from orchestrator.core.runs.status import State, is_released, phase_states
 from orchestrator.core.runs.timeline import Outage
-from orchestrator.core.runs.way_out import way_out
+from orchestrator.core.runs.way_out import take_over, way_out
 from orchestrator.core.text import count, duration, listed
 from orchestrator.errors import NextStep, ours
 
@@ -125,4 +125,9 @@ def _ways(plan: Plan, records: Records, name: PhaseName) -> tuple[Way, ...]:
         "restore": "if this run cannot finish: restores the snapshot again in a new run, which takes over",
         "unlock": "gives up, and frees the masters",
     }
-    return resume, Way(other, meanings[other.words[0]])
+    way = Way(other, meanings[other.words[0]])
+    if plan.can_run:
+        return resume, way
+    if other.words[0] == "rollback":
+        return Way(take_over(plan, name), "completes the restore in a new run: this one cannot be resumed"), way
+    return (way,)

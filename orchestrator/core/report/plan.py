@@ -110,7 +110,7 @@ def identity(plan: Plan) -> Lines:
     """What distinguishes this run, this plan and this snapshot from others, and what will prove the restore."""
     lines = [
         ("run", f"{plan.run}, {_relation(plan)}" if plan.undoes else plan.run),
-        ("plan", f"{plan.sha256[:12]}, made at {plan.made_at_utc} by orchestrator {plan.tool_version}"),
+        ("plan", f"{plan.sha256[:12]}, made at {plan.made_at_utc} by {plan.made_by}"),
     ]
     if snapshot := plan.snapshot:
         version = snapshot.cluster_version or "unknown"

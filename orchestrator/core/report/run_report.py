@@ -6,9 +6,9 @@ history and from its result.
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import Any, Literal
+from typing import Literal
 
 from orchestrator.core.model.cost import Change
 from orchestrator.core.model.document import Document
@@ -29,6 +29,7 @@ from orchestrator.core.runs.result import Result
 from orchestrator.core.runs.timeline import Event, Span, outage, seconds_of, spans
 from orchestrator.core.text import duration, few, harmless
 from orchestrator.etcd.frozen import Frozen
+from orchestrator.formats import load_stored, validate_stored
 
 Lines = tuple[tuple[str, str], ...]
 
@@ -47,6 +48,7 @@ class Attempt(Frozen):
     attempt: str
     laptop: str = ""
     tool_version: str = ""
+    tool_build: str = ""
     began_s: float
     ended_s: float | None = None
     exit_code: int | None = None
@@ -75,6 +77,7 @@ class Report(Document):
     run: str
     title: str
     plan_sha256: str
+    planned_by: str = ""
     written_at_utc: str
     sentence: str
     is_complete: bool
@@ -124,6 +127,7 @@ def make_report(
         run=plan.run,
         title=f"{TITLES[plan.kind]} {plan.inventory.cluster}",
         plan_sha256=plan.sha256,
+        planned_by=plan.made_by,
         written_at_utc=written_at_utc,
         sentence=_sentence(plan, events, attempts, end, is_done=is_done, is_running=is_running),
         is_complete=is_done or (end is not None and not end.error),
@@ -181,7 +185,7 @@ def _attempts(events: Sequence[Event]) -> tuple[Attempt, ...]:
         if at_s is None:
             continue
         if event.get("kind") == "attempt" or (name and name not in found):
-            told = {key: str(event.get(key, "")) for key in ("laptop", "tool_version")}
+            told = {key: str(event.get(key, "")) for key in ("laptop", "tool_version", "tool_build")}
             found[name] = Attempt(attempt=name, began_s=at_s, **told)
         elif event.get("kind") == "attempt-ended" and found:
             last = list(found.values())[-1]
@@ -239,6 +243,6 @@ def phase_rows(report: Report) -> tuple[tuple[str, ...], ...]:
     return tuple(rows)
 
 
-def read_report(document: Mapping[str, Any]) -> Report:
-    """Parse a report that this program wrote. Raises ValueError."""
-    return Report.model_validate(document)
+def read_report(text: bytes) -> Report:
+    """Parse a stored `report.json`. Raises FormatError."""
+    return validate_stored(Report, load_stored(text, newest=1))

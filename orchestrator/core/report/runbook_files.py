@@ -18,7 +18,6 @@ from orchestrator.core.model.header import ECHO, assignments
 from orchestrator.core.model.hooks import Hook, LocalHook
 from orchestrator.core.model.plan import Judge, Look, Pause, Phase, Plan, Probe, Push, Reboot, Step
 from orchestrator.core.scripts import FUNCTIONS
-from orchestrator.etcd.frozen import canonical_json
 
 FOLDER = "by-hand"
 BEGIN, END = "# Begin of the files", "# End of the files"
@@ -63,7 +62,7 @@ def block(plan: Plan, templates: Mapping[str, str]) -> str:
     texts |= {f"scripts/{name}": text for name, text in plan.files.items()}
     lines += [templates["by-hand/guard.sh"].rstrip("\n"), _folders(texts), 'cd "$folder" || return 1']
     lines += [_written(name, text) for name, text in texts.items()]
-    packed = base64.encodebytes(gzip.compress(canonical_json(plan).encode(), mtime=0)).decode()
+    packed = base64.encodebytes(gzip.compress(plan.text, mtime=0)).decode()
     lines += [f"base64 -d <<'END' | gzip -d >../plan.json\n{packed}END", "case $1 in"]
     for host in hosts_of(plan):
         own = dict(_own(plan, host))

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 
 from orchestrator.core.report.documents import RunEntry, RunsDocument
 from orchestrator.core.report.down import down_json
 from orchestrator.core.report.plan import kept_words
 from orchestrator.core.runs.down import Down
-from orchestrator.core.runs.past import PastRun
+from orchestrator.core.runs.past import PastRun, RunHistory
 from orchestrator.core.runs.timeline import moment
 from orchestrator.core.text import duration
 from orchestrator.errors import ours
@@ -16,11 +16,15 @@ from orchestrator.errors import ours
 HEADINGS = ("run", "kind", "when", "outcome")
 
 
-def run_rows(runs: Iterable[PastRun], now_s: float) -> Iterator[tuple[str, ...]]:
-    """``HEADINGS``, and a row for each run."""
+def run_rows(history: RunHistory, now_s: float) -> Iterator[tuple[str, ...]]:
+    """Yield ``HEADINGS``, and a row for each run, the newest first."""
+    rows = [(run, "?", "?", "unreadable") for run in history.unreadable]
+    rows += [
+        (run.plan.run, run.plan.kind, f"{duration(now_s - moment(run.plan.made_at_utc))} ago", outcome(run))
+        for run in history.runs
+    ]
     yield HEADINGS
-    for it in runs:
-        yield it.plan.run, it.plan.kind, f"{duration(now_s - moment(it.plan.made_at_utc))} ago", outcome(it)
+    yield from sorted(rows, reverse=True)
 
 
 def left_lines(run: PastRun, inventory: str) -> tuple[tuple[str, str], ...]:
@@ -41,12 +45,15 @@ def outcome(run: PastRun) -> str:
     return f"complete, finished by {run.finished_by}" if run.finished_by else "complete"
 
 
-def runs_json(
-    cluster: str, runs: Iterable[PastRun], silent: Sequence[str] = (), down: Down | None = None
-) -> RunsDocument:
+def runs_json(cluster: str, history: RunHistory, silent: Sequence[str] = (), down: Down | None = None) -> RunsDocument:
     """The runs that the masters know, the newest first. ``silent`` are the hosts that do not answer."""
-    entries = tuple(run_json(run) for run in runs)
-    return RunsDocument(cluster=cluster, runs=entries, silent=tuple(silent), down=down_json(down))
+    return RunsDocument(
+        cluster=cluster,
+        runs=tuple(run_json(run) for run in history.runs),
+        unreadable=dict(history.unreadable),
+        silent=tuple(silent),
+        down=down_json(down),
+    )
 
 
 def run_json(run: PastRun) -> RunEntry:

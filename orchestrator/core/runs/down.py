@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from enum import StrEnum
 
 from orchestrator.core.model.call import Script
@@ -48,7 +48,7 @@ def still_down(plan: Plan, records: Records, before: Down | None = None) -> Down
     for step in (step for phase in plan.phases for step in phase.steps if step.host in steps):
         steps[step.host].append(step)
     down = {
-        host: _on_host(steps[host], records[host], before.get(host, ()), is_master=host in plan.masters)
+        host: _on_host(steps[host], records[host], before.get(host, ()), _stopped_by_phase(plan, host, steps[host]))
         for host in steps
         if host in records
     }
@@ -63,30 +63,32 @@ def _was_left_behind(host: str, records: Records) -> bool:
     return any(record.step == marker_of(host) for markers in records.values() for record in markers)
 
 
-def _on_host(
-    steps: Sequence[Step], records: Sequence[ActRecord], before: Sequence[Component], *, is_master: bool
-) -> tuple[Component, ...]:
-    stopped = {*before, *_stopped(steps, records, is_master=is_master)}
-    if Component.UNKNOWN in stopped:  # the host answers again, but what the earlier run did there is still unknown
-        stopped = {*stopped, *_STARTED_BY}
-    return tuple(part for part, names in _STARTED_BY.items() if part in stopped and not _has_run(names, steps, records))
-
-
-def _stopped(steps: Sequence[Step], records: Sequence[ActRecord], *, is_master: bool) -> Iterator[Component]:
+def _stopped_by_phase(plan: Plan, host: str, steps: Sequence[Step]) -> dict[PhaseName | None, tuple[Component, ...]]:
+    """Return what each phase stops on a host."""
+    etcd = (Component.ETCD,) if host in plan.masters else ()
+    control_plane = (Component.API_SERVER, Component.CONTROLLERS)
+    if not plan.can_run:  # e244001 stopped everything in one phase
+        return {PhaseName.STOP: (*etcd, *(control_plane if plan.kind != "join" else ()))}
     has_api_server = any(
         step.name == StepName.STOP_PROCESSES and isinstance(step.act, Script) and step.act.values.get("port")
         for step in steps
     )
-    for record in records:
-        name = step_name(record.step)
-        if name is None or record.state is ActState.WAITING:
-            continue
-        if name is StepName.STOP_HOLD:
-            yield Component.HOLD
-        elif phase_of(name) is PhaseName.STOP and has_api_server:
-            yield from (Component.API_SERVER, Component.CONTROLLERS)
-        elif phase_of(name) is PhaseName.DOWN and is_master:
-            yield Component.ETCD
+    return {PhaseName.STOP: control_plane if has_api_server else (), PhaseName.DOWN: etcd}
+
+
+def _on_host(
+    steps: Sequence[Step],
+    records: Sequence[ActRecord],
+    before: Sequence[Component],
+    by_phase: Mapping[PhaseName | None, Sequence[Component]],
+) -> tuple[Component, ...]:
+    stopped = set(before)
+    for name in (step_name(record.step) for record in records if record.state is not ActState.WAITING):
+        if name:
+            stopped.update((Component.HOLD,) if name is StepName.STOP_HOLD else by_phase.get(phase_of(name), ()))
+    if Component.UNKNOWN in stopped:  # the host answers again, but what the earlier run did there is still unknown
+        stopped = {*stopped, *_STARTED_BY}
+    return tuple(part for part, names in _STARTED_BY.items() if part in stopped and not _has_run(names, steps, records))
 
 
 def _has_run(names: Sequence[StepName], steps: Sequence[Step], records: Sequence[ActRecord]) -> bool:

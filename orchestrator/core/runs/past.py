@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
 
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.plan import Plan
@@ -40,8 +40,16 @@ class PastRun:
     superseded_by: tuple[str, ...] = ()
 
 
-def past_runs(seen: Sequence[Seen]) -> tuple[PastRun, ...]:
-    """What is left of each run, in the order in which they are given: the newest first."""
+@dataclass(frozen=True, slots=True)
+class RunHistory:
+    """The runs that the masters know, the newest first. ``unreadable`` has the others, with the reason for each."""
+
+    runs: tuple[PastRun, ...] = ()
+    unreadable: Mapping[str, str] = field(default_factory=dict)
+
+
+def past_runs(seen: Sequence[Seen], unreadable: Collection[str] = ()) -> tuple[PastRun, ...]:
+    """Find what is left of each run, the newest first. A later run that is unreadable may have been a restore."""
     finishes = [run.plan for run in seen if run.plan.kind == "finish" and not _stopped_in(run)]
     finished = {name: plan.run for plan in finishes for name in _finished_by(plan)}
     kinds = {run.plan.run: run.plan.kind for run in seen}
@@ -51,9 +59,10 @@ def past_runs(seen: Sequence[Seen]) -> tuple[PastRun, ...]:
         plan, stopped_in, finished_by = run.plan, _stopped_in(run), finished.get(run.plan.run, "")
         keeps = plan.kind in KEEPS_DATA and (plan.kind != "join" or plan.estimate.kept_bytes > 0)
         is_left = keeps and not (stopped_in or run.undone_by or finished_by)
-        rolls_back = is_left and not later and _has_way_back(run)
+        superseded_by = tuple(sorted({*later, *(name for name in unreadable if name > plan.run)}))
+        rolls_back = is_left and not superseded_by and _has_way_back(run)
         can = (*(("rollback",) if rolls_back else ()), *(("finish",) if is_left else ()))
-        found.append(PastRun(plan, stopped_in, run.undone_by, finished_by, can, later))
+        found.append(PastRun(plan, stopped_in, run.undone_by, finished_by, can, superseded_by))
         if _is_in_effect(run, kinds):
             later = (plan.run, *later)
     return tuple(found)

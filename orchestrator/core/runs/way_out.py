@@ -37,6 +37,11 @@ def way_out(plan: Plan, phase: PhaseName, avoid: Collection[str] = ()) -> NextSt
     return ours("abort" if plan.kind == "put-back" else "unlock", plan.run, *without_options(plan))
 
 
+def meaning_of(command: NextStep) -> str:
+    """Return what a command from `way_out` does."""
+    return _MEANINGS[command.words[0]]
+
+
 def take_over(plan: Plan, phase: PhaseName, avoid: Collection[str] = ()) -> NextStep:
     """Return the restore that takes over from a run. It reads a master's copy of the snapshot: any laptop has that."""
     masters = plan.inventory.masters
@@ -55,7 +60,7 @@ def take_over(plan: Plan, phase: PhaseName, avoid: Collection[str] = ()) -> Next
 def with_way_out(error: OrchestratorError, plan: Plan, phase: PhaseName) -> OrchestratorError:
     """Return the error with the way out as its next step, for a failure that repeating the run has not fixed."""
     command = way_out(plan, phase)
-    advice = f"if you cannot remove the cause and `resume`, {_MEANINGS[command.words[0]]}"
+    advice = f"if you cannot remove the cause and `resume`, {meaning_of(command)}"
     return type(error)(with_advice(error.message, advice), command)
 
 

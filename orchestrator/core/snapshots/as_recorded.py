@@ -14,10 +14,7 @@ def strict_newest_of(found: Iterable[Kept], cluster: str, place: str, following:
     own = [it for it in found if not it.facts or it.facts.cluster == cluster]
     newest = max(own, key=lambda it: (it.taken_at_s, not it.good), default=None)
     if newest and not newest.good:
-        why = "its facts file is missing or damaged"
-        if newest.facts:
-            why = f"it has {newest.size_bytes:,} bytes, and was stored with {newest.facts.file.size_bytes:,}"
-        raise RefusedError(f"the newest backup is incomplete: {newest.file} in {place}: {why}", following)
+        raise RefusedError(f"the newest backup is incomplete: {newest.file} in {place}: {newest.fault}", following)
     return newest_of(own, cluster, place, following, now_s)
 
 

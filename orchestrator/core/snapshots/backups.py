@@ -4,19 +4,18 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Mapping
-from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime
 from itertools import pairwise
 
-from pydantic_core import from_json
-
 from orchestrator.core.hosts.view import MasterView
+from orchestrator.core.text import printable
 from orchestrator.core.timeouts import AHEAD_S
 from orchestrator.errors import NextStep, RefusedError, UsageError
 from orchestrator.etcd.frozen import Frozen, canonical_json
 from orchestrator.etcd.snapshot import SnapshotFacts
 from orchestrator.etcd.weight import WEIGHT_MAX, model_weight
+from orchestrator.formats import FormatError, load_stored, validate_stored
 
 ENDING, FACTS_ENDING, SECRETS_ENDING = ".db", ".json", ".secrets.tar.age"
 _FILE = re.compile(r"(?P<name>.+?)\.db(\.zst|\.gz)?(\.age)?", re.DOTALL)
@@ -93,7 +92,8 @@ class ScheduledFacts(_Taken):
 @dataclass(frozen=True, slots=True)
 class Kept:
     """A stored backup. ``good``: it has a facts file and the size that the facts say. ``taken_at_s`` is 0 if neither
-    its name nor its facts tell the time. ``file`` is the name of its file."""
+    its name nor its facts tell the time. ``file`` is the name of its file. ``unreadable`` says why its facts file,
+    which exists, cannot be read."""
 
     name: str
     taken_at_s: float
@@ -101,6 +101,16 @@ class Kept:
     file: str = ""
     size_bytes: int = 0
     facts: BackupFacts | ScheduledFacts | None = None
+    unreadable: str = ""
+
+    @property
+    def fault(self) -> str:
+        """Why the backup is not good; empty if it is."""
+        if self.good:
+            return ""
+        if self.facts:
+            return f"it has {self.size_bytes:,} bytes, and was stored with {self.facts.file.size_bytes:,}"
+        return f"its facts file is {self.unreadable or 'missing'}"
 
 
 def facts_text(facts: BackupFacts | ScheduledFacts) -> str:
@@ -108,14 +118,15 @@ def facts_text(facts: BackupFacts | ScheduledFacts) -> str:
     return canonical_json(facts) + "\n"
 
 
-def read_facts(text: bytes) -> BackupFacts | ScheduledFacts | None:
-    """Parse a facts file of either kind; None if it is something else."""
+def read_facts(text: bytes) -> BackupFacts | ScheduledFacts:
+    """Parse a facts file of either kind. Raises FormatError."""
     if model_weight(text) > WEIGHT_MAX:
-        return None
-    for kind in (BackupFacts, ScheduledFacts):
-        with suppress(ValueError):
-            return kind.model_validate(from_json(text))
-    return None
+        raise FormatError("too large")
+    document = load_stored(text, newest=1)
+    snapshot = document.get("snapshot")
+    if isinstance(snapshot, dict) and "revision" in snapshot:
+        return validate_stored(BackupFacts, document)
+    return validate_stored(ScheduledFacts, document)
 
 
 def name_in(path: str) -> str:
@@ -137,10 +148,14 @@ def files_of(file: str) -> tuple[str, ...]:
 
 def kept(file: str, size_bytes: int, facts: bytes) -> Kept:
     """The backup in that file, with the text of its facts file."""
-    found, name = read_facts(facts), name_in(file)
+    found, unreadable, name = None, "", name_in(file)
+    try:
+        found = read_facts(facts) if facts.strip() else None
+    except FormatError as error:
+        unreadable = printable(str(error))
     moment = _moment(name[-len("20261123t030000z") :]) or (_moment(found.taken_at_utc) if found else None)
     good = found is not None and found.file.size_bytes == size_bytes
-    return Kept(name, moment or 0.0, good, file, size_bytes, found)
+    return Kept(name, moment or 0.0, good, file, size_bytes, found, unreadable)
 
 
 def belongs(file: str, cluster: str) -> bool:
@@ -177,11 +192,21 @@ def lone_snapshot(found: Iterable[Kept]) -> Kept | None:
 def newest_of(found: Iterable[Kept], cluster: str, place: str, following: NextStep, now_s: float) -> Kept:
     """The newest good backup of this cluster. Raises UsageError if there is none, or if two clusters have that name:
     ``following`` is the command that lists them. Raises RefusedError if one is dated in the future: either clock may
-    be the wrong one, so nobody knows which backup is the newest."""
+    be the wrong one, so nobody knows which backup is the newest. The same holds if a newer one's facts are unreadable.
+    """
+    found = tuple(found)
     good = [it for it in found if it.good and it.facts and it.facts.cluster == cluster]
-    if not good:
-        raise UsageError(f"no good backup of {cluster} in {place}", following)
-    newest = max(good, key=lambda it: it.taken_at_s)
+    newest = max(good, key=lambda it: it.taken_at_s, default=None)
+    faulty = passed_over(found, newest)
+    if newest is None:
+        reasons = "".join(f"; {backup.file}: {backup.fault}" for backup in faulty[:3])
+        raise UsageError(f"no good backup of {cluster} in {place}{reasons}", following)
+    if unreadable := next((backup for backup in faulty if backup.unreadable), None):
+        raise RefusedError(
+            f"{unreadable.file} in {place} is newer than {newest.file}, but {unreadable.fault}; "
+            "name the file that you want",
+            following,
+        )
     if newest.taken_at_s > now_s + AHEAD_S:
         raise RefusedError(
             f"{newest.file} in {place} is dated in the future: set this machine's clock, or move that backup away",
@@ -194,6 +219,13 @@ def newest_of(found: Iterable[Kept], cluster: str, place: str, following: NextSt
             following,
         )
     return newest
+
+
+def passed_over(backups: Iterable[Kept], chosen: Kept | None) -> tuple[Kept, ...]:
+    """Return the backups that are not good and not older than the chosen one, the newest first."""
+    since_s = chosen.taken_at_s if chosen else 0
+    faulty = (backup for backup in backups if not backup.good and backup.taken_at_s >= since_s)
+    return tuple(sorted(faulty, key=lambda backup: backup.taken_at_s, reverse=True))
 
 
 def _differ(one: BackupFacts | ScheduledFacts | None, other: BackupFacts | ScheduledFacts | None) -> bool:

@@ -27,13 +27,20 @@ class Ids(Frozen):
     members: dict[str, str]  # name -> id
 
 
+class SnapshotDetails(Details):
+    """The figures of a snapshot file. The two versions are also in `snapshot`."""
+
+    storage_version: str | None
+    downgrade_to: str | None
+
+
 class Inspection(Document):
     """A snapshot file. ``contents`` are the Kubernetes objects in it, empty if the store is not Kubernetes's."""
 
     kind: Literal["snapshot"] = "snapshot"
     path: str
     snapshot: SnapshotFacts
-    details: Details
+    details: SnapshotDetails
     contents: Contents
     ids: Ids | None = None
     bump: Bump | None = None

@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 import posixpath
+import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
 from orchestrator.core.hosts.facts import parse_facts
+from orchestrator.core.snapshots.schedules import SCHEDULE_FORMAT
 from orchestrator.core.text import duration, size, whole_number
 from orchestrator.core.timeouts import AHEAD_S
 from orchestrator.etcd.frozen import Frozen
+from orchestrator.formats import check_format
 
 
 class VerificationStatus(Frozen):
@@ -62,9 +65,11 @@ FACTS = {"observe/timer.sh": "active clock failed file:* folder good last system
 
 
 def read_schedule(host: str, printed: str) -> MasterSchedule:
-    """Parse the output of ``templates/host/observe/timer.sh``."""
+    """Parse the output of ``templates/host/observe/timer.sh``. Raises FormatError."""
     facts = parse_facts(printed)
     files = {name.removeprefix("file:"): text for name, text in facts.items() if name.startswith("file:")}
+    for number in re.findall(r"^# format: ([0-9]{1,9})$", "\n".join(files.values()), re.MULTILINE):
+        check_format(int(number), SCHEDULE_FORMAT)
     timers = {posixpath.basename(path) for path in files if path.endswith(".timer")}
     failed = facts.get("failed", "").split()
     good, now_s = facts.get("good", "").split(), whole_number(facts.get("clock", ""))

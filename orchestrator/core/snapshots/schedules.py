@@ -26,6 +26,8 @@ _WEEK_S = 7 * _DAY_S
 _WEEKDAYS = ("Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun")
 _UNITS = ("timer", "service")
 UNITS = "units/"
+SCHEDULE_FORMAT = 1
+"""The format of a schedule's files and status files. The backup script states it; without a number it is 1."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -131,6 +133,7 @@ def _values(host: Host, cluster: str, terms: Terms) -> dict[str, object]:
     """What the terms say, for every file of that host."""
     paths = paths_of(host, cluster)
     return {
+        "format": SCHEDULE_FORMAT,
         "cluster": cluster,
         "script": paths["backup.sh"],
         "verify_script": paths["verify.sh"],

@@ -8,9 +8,11 @@ import pytest
 
 from orchestrator.adapters.clock import SystemClock
 from orchestrator.app.identity import open_journal
+from orchestrator.app.resumable import refuse_unrunnable
+from orchestrator.core.inventory.declared import HookPlace, VolumesHook
 from orchestrator.core.model.plan import Plan
 from orchestrator.errors import HaltedError
-from tests.support.builders import plan
+from tests.support.builders import inventory, plan
 from tests.unit.app.recorded_hosts import EMPTY, known
 
 
@@ -36,8 +38,15 @@ def test_a_laptop_knows_the_plans_of_its_journal() -> None:
 def test_a_plan_with_a_foreign_script_is_refused_unless_this_laptop_knows_it() -> None:
     made = plan().model_copy(update={"files": {**plan().files, "keep/copy.sh": "id"}})
     with pytest.raises(HaltedError, match=r"not from this program or from your inventory: the script keep/copy\.sh"):
-        known(made=made, changed=EMPTY)
-    with pytest.raises(HaltedError, match=r"install orchestrator 9\.9 to resume it"):
-        known(made=made.model_copy(update={"tool_version": "9.9"}), changed=EMPTY)
+        refuse_unrunnable(known(made=made, changed=EMPTY))
+    with pytest.raises(HaltedError, match=r"orchestrator 9\.9: written by a newer release; upgrade"):
+        refuse_unrunnable(known(made=made.model_copy(update={"tool_version": "9.9"}), changed=EMPTY))
     carried_out(made)
-    assert known(made=made, changed=EMPTY).is_ours
+    refuse_unrunnable(known(made=made, changed=EMPTY))
+
+
+def test_an_undo_ignores_foreign_scripts_but_not_a_foreign_hook() -> None:
+    forged = plan().model_copy(update={"files": {**plan().files, "keep/copy.sh": "id"}})
+    assert known(made=forged, changed=EMPTY).plan.run == forged.run
+    with pytest.raises(HaltedError, match="the inventory's volumes policy"):
+        known(made=plan(inventory(volumes=VolumesHook(hook=("id",), on=HookPlace.LAPTOP))), changed=EMPTY)

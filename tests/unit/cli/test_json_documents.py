@@ -40,20 +40,19 @@ from orchestrator.core.report.outlook import Outlook
 from orchestrator.core.report.recovery import recovery_json
 from orchestrator.core.report.rehearsal import rehearsal_json
 from orchestrator.core.report.runs import runs_json
-from orchestrator.core.runs.past import PastRun
+from orchestrator.core.runs.past import PastRun, RunHistory
 from orchestrator.core.runs.result import Result
 from orchestrator.core.snapshots.api_rehearsal import ApiRehearsal
 from orchestrator.core.snapshots.backups import BackupFacts, kept
 from orchestrator.core.snapshots.consistency import SameContent
 from orchestrator.core.snapshots.host_changes import FileState
-from orchestrator.core.snapshots.inspection import Inspection, verification_json
+from orchestrator.core.snapshots.inspection import Inspection, SnapshotDetails, verification_json
 from orchestrator.core.snapshots.recovery import Fate, Item, Recovery
 from orchestrator.core.snapshots.rehearsal import Rehearsal
 from orchestrator.core.snapshots.salvage import Candidate
 from orchestrator.core.snapshots.schedule_status import BackupStatus, VerificationStatus
 from orchestrator.errors import RefusedError
 from orchestrator.etcd.contents import ContentsReader
-from orchestrator.etcd.details import Details
 from orchestrator.etcd.frozen import canonical_json
 from orchestrator.etcd.members import HashKv
 from orchestrator.etcd.registry import ObjectKey
@@ -115,8 +114,16 @@ ANSWER = HashKv.model_validate({"header": {"revision": builders.REVISION}, "hash
 
 
 def inspection() -> Inspection:
-    details = Details(
-        status_hash=7, total_size_bytes=5, buckets={"key": 1}, auth_enabled=False, users=0, roles=0, leases=0
+    details = SnapshotDetails(
+        storage_version=None,
+        downgrade_to=None,
+        status_hash=7,
+        total_size_bytes=5,
+        buckets={"key": 1},
+        auth_enabled=False,
+        users=0,
+        roles=0,
+        leases=0,
     )
     return Inspection(path="a.db", snapshot=FACTS.snapshot, details=details, contents=ContentsReader().result())
 
@@ -136,7 +143,7 @@ SAMPLES: dict[str, BaseModel] = {
     "rehearsal": rehearsal_json("a.db", Rehearsal(FACTS.snapshot, ANSWER, "3.5.21", 1.04, 2.0, API)),
     "report": report_of(PLAN),
     "result": result_json(PLAN, Result(proof={"hash_kv": "7"}), 251.0, evidence(), Served()),
-    "runs": runs_json("prod-1", (PastRun(PLAN, can=("rollback",)),), ("master-2",)),
+    "runs": runs_json("prod-1", RunHistory((PastRun(PLAN, can=("rollback",)),), {"r0": "why"}), ("master-2",)),
     "salvage": salvage_json(
         "a.db", FACTS, (Candidate("master-1", "0.wal", LogEnd(term=2, index=7)),), {}, {"master-2": "timed out"}
     ),

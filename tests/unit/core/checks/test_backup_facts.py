@@ -20,6 +20,7 @@ from orchestrator.core.snapshots.backups import (
     facts_text,
     read_facts,
 )
+from orchestrator.formats import FormatError
 from tests.support.builders import altered, inventory, masters, snapshot_facts
 
 AT = "2026-11-23T03:00:07Z"
@@ -92,4 +93,5 @@ def test_where_it_lies(path: str, expected: str) -> None:
 
 @pytest.mark.parametrize("text", [b"", b"{}", b"[1]", b"\xff", facts_text(facts())[:-3].encode()])
 def test_what_is_no_facts(text: bytes) -> None:
-    assert read_facts(text) is None
+    with pytest.raises(FormatError):
+        read_facts(text)

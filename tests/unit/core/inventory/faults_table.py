@@ -84,7 +84,12 @@ NUMBERS = (
     Case("too large", "defaults: {port: 65536}", ("5:18 defaults.port: 65536 is above 65535",), 5),
     Case("too small", "defaults: {port: 0}", ("5:18 defaults.port: 0 is below 1",), 5),
     Case("list for a number", "defaults: {port: [22]}", ("5:18 defaults.port: expected a whole number",), 5),
-    Case("later format", "format: 2", ("1:9 format: 2 is not one of 1",), 1),
+    Case(
+        "later format",
+        "format: 2",
+        ("1:9 format: the file is in format 2, written by a newer release; upgrade orchestrator",),
+        1,
+    ),
     Case(
         "batch of none",
         "policies: {workers: {batch: 0}}",

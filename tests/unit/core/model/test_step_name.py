@@ -23,7 +23,7 @@ PLANS = Path(__file__).parents[4] / "orchestrator" / "core" / "plans"
         ("release.remove.3", StepName.RELEASE_REMOVE),
         ("volumes.hook.begun", StepName.VOLUMES_HOOK),
         ("commit.set-timer", StepName.COMMIT_SET_TIMER),
-        ("stop.kublr", None),
+        ("stop.kublr", StepName.STOP_UNIT),
         ("stop", None),
         ("", None),
     ],

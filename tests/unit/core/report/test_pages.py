@@ -70,7 +70,7 @@ def test_the_report_tells_all_attempts_and_the_whole_outage() -> None:
     assert found.outage_s is not None
     assert found.outage_s > 86400
     assert found.sentence == "restored: every member is proven to hold the snapshot"
-    assert read_report(found.model_dump(mode="json")) == found
+    assert read_report(found.model_dump_json().encode()) == found
 
 
 def test_an_attempt_that_failed_says_where_and_why() -> None:

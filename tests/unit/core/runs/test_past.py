@@ -7,7 +7,7 @@ from typing import Any
 from orchestrator.core.model.outcome import ActRecord, ActState
 from orchestrator.core.plans.undo.rollback import check_rollback
 from orchestrator.core.report.runs import left_lines, outcome, run_rows, runs_json
-from orchestrator.core.runs.past import Seen, finished_with, past_runs
+from orchestrator.core.runs.past import RunHistory, Seen, finished_with, past_runs
 from orchestrator.core.runs.timeline import moment
 from tests.support import builders
 
@@ -74,10 +74,11 @@ def test_a_run_that_did_not_get_through_says_where_it_stopped() -> None:
 
 
 def test_rows_and_json() -> None:
-    found = past_runs((seen("r1"),))
+    found = RunHistory(past_runs((seen("r1"),)), {"r0": "it is damaged"})
     now_s = moment(builders.MADE_AT_UTC) + 120
     assert list(run_rows(found, now_s))[1] == ("r1", "restore", "2m ago", "complete")
-    assert left_lines(found[0], "prod.yml")[1:] == (
+    assert list(run_rows(found, now_s))[2] == ("r0", "?", "?", "unreadable")
+    assert left_lines(found.runs[0], "prod.yml")[1:] == (
         ("rollback", "orchestrator rollback -i prod.yml r1"),
         ("finish", "orchestrator finish -i prod.yml r1"),
     )

@@ -1,0 +1,27 @@
+"""Identify the build: two builds can have the same version number."""
+
+from __future__ import annotations
+
+import hashlib
+from functools import cache
+from pathlib import Path
+
+import orchestrator
+from orchestrator.adapters.templates import read_templates
+
+
+@cache
+def build_id() -> str:
+    """Return a digest of the source and the templates. It is the same for a checkout, its wheel and its pex."""
+    package = Path(orchestrator.__file__).parent
+    files = {path.relative_to(package).as_posix(): path.read_bytes() for path in package.rglob("*.py")}
+    files |= {name: text.encode() for name, text in read_templates().items()}
+    digest = hashlib.sha256()
+    for name, content in sorted(files.items()):
+        digest.update(f"{name}\0{len(content)}\0".encode() + content)
+    return digest.hexdigest()[:10]
+
+
+def this_release() -> str:
+    """Return the version and the build, as messages and reports name them."""
+    return f"{orchestrator.__version__} (build {build_id()})"

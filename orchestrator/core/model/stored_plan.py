@@ -1,0 +1,44 @@
+"""Read a plan that any release has stored."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from orchestrator.core.model.plan import MIGRATED_FORMAT, PLAN_FORMAT, Plan
+from orchestrator.formats import FormatError, load_stored, validate_stored
+
+_ARGUMENT_NAMES = {
+    "keep.sh": ("member", "kept"),
+    "aside.sh": ("member", "kept"),
+    "swap.sh": ("data", "member", "kept", "aside"),
+    "hosts.sh": ("verb", "hosts"),
+}
+"""The scripts of e244001 took positional arguments. These are the ones that reports and undo plans look up by name."""
+
+
+def parse_plan(text: bytes) -> Plan:
+    """Parse a stored plan, and keep its bytes. Raises FormatError."""
+    document = load_stored(text, PLAN_FORMAT)
+    if document["format"] == 1 and "members" not in document:  # e244001 used number 1 for an earlier shape
+        try:
+            _migrate(document)
+        except (KeyError, TypeError, AttributeError) as error:
+            raise FormatError("damaged: a part of the plan is missing or has the wrong type") from error
+    return validate_stored(Plan, document).stored_as(text.strip())
+
+
+def _migrate(plan: dict[str, Any]) -> None:
+    """Convert a plan of e244001 in place, as far as showing and undoing its run requires."""
+    steps = [step for phase in plan["phases"] for step in phase["steps"]]
+    for act in (step["act"] for step in steps if step["act"]["kind"] == "script"):
+        act["values"] = dict(zip(_ARGUMENT_NAMES.get(act["file"], ()), act["args"], strict=False))
+    member_paths = {
+        step["host"]: step["act"]["values"]["member"] for step in steps if "member" in step["act"].get("values", ())
+    }
+    masters = plan["facts"]
+    for master in masters:
+        master["member_path"] = member_paths.get(master["host"], f"{master['data']}/member")
+    listed = {name: url for master in masters for name, url in master["initial_cluster"].items()}
+    plan["members"] = listed | {master["member"]: master["peer_url"] for master in masters}
+    plan["kind"] = "join" if plan["kind"] == "reinit" else plan["kind"]
+    plan["format"] = MIGRATED_FORMAT

@@ -1,0 +1,58 @@
+"""Read the files that this program stores, whichever release wrote them."""
+
+from __future__ import annotations
+
+import re
+from typing import Any, TypeVar
+
+from pydantic import BaseModel, ValidationError
+from pydantic_core import from_json
+
+NEWER = "written by a newer release; upgrade orchestrator"
+_BOM = b"\xef\xbb\xbf"
+
+Model = TypeVar("Model", bound=BaseModel)
+
+
+class FormatError(ValueError):
+    """A stored file cannot be read. The message completes the sentence "It is ..."."""
+
+
+class NewerFormatError(FormatError):
+    """A stored file has a format number that this release does not know yet."""
+
+
+def check_format(number: object, newest: int) -> None:
+    """Raise FormatError unless this release reads the format with that number."""
+    if type(number) is not int or number < 1:
+        raise FormatError("damaged: it has no valid format number")
+    if number > newest:
+        raise NewerFormatError(f"in format {number}, {NEWER}")
+
+
+def is_newer(version: str, other: str) -> bool:
+    """Return whether a version such as `0.10.0` is later than the other."""
+    first, second = ([int(part) for part in re.findall(r"[0-9]{1,9}", text)[:3]] for text in (version, other))
+    return first > second
+
+
+def load_stored(text: bytes, newest: int) -> dict[str, Any]:
+    """Parse a stored JSON object and check its format number. Raises FormatError."""
+    try:
+        document = from_json(text.removeprefix(_BOM))
+    except ValueError as error:
+        raise FormatError(f"not valid JSON: {error}") from error
+    if not isinstance(document, dict):
+        raise FormatError("not a JSON object")
+    check_format(document.get("format"), newest)
+    return document
+
+
+def validate_stored(model: type[Model], document: dict[str, Any]) -> Model:
+    """Build a model from a stored object, ignoring keys that a later release has added. Raises FormatError."""
+    try:
+        return model.model_validate(document, extra="ignore")
+    except ValidationError as error:
+        first = error.errors()[0]
+        path = ".".join(str(part) for part in first["loc"])
+        raise FormatError(f"damaged: {path[:100]}: {first['msg'][:100].lower()}") from error
