@@ -29,7 +29,7 @@ html_show_copyright = False
 CONTENTS = {
     "A cluster is down": "restore troubleshooting new-machines volumes distributions/*",
     "Before that day": "install backup snapshot fleet",
-    "Look up": "reference/*",
+    "Look up": "reference/* compatibility",
     "How it works": "how-it-works architecture threat-model",
     "What was tested": "testing benchmarks",
     "Develop": "../CONTRIBUTING ../CHANGELOG ../tests/README ../tests/standins/README",

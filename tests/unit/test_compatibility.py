@@ -1,0 +1,134 @@
+"""The two promises of docs/compatibility.md."""
+
+import hashlib
+import json
+
+import pytest
+
+from orchestrator.adapters.inventory_file import load_inventory
+from orchestrator.adapters.journal import FileJournal, read_journal
+from orchestrator.app.saved_plan import read_plan
+from orchestrator.core.model.call import Script
+from orchestrator.core.model.stored_plan import parse_plan
+from orchestrator.core.plans.agreed import foreign_parts
+from orchestrator.core.plans.leave_out import leave_out
+from orchestrator.core.report.plan import kept_paths
+from orchestrator.core.report.run_report import make_report
+from orchestrator.core.runs.past import Seen, past_runs
+from orchestrator.core.scripts import calls_of
+from orchestrator.core.snapshots.backups import kept, newest_of, passed_over, read_facts
+from orchestrator.core.snapshots.schedule_status import read_schedule
+from orchestrator.distros.common import parse_claim
+from orchestrator.errors import RefusedError, UsageError, ours
+from orchestrator.formats import FormatError, NewerFormatError, is_newer
+from tests.support import builders
+from tests.support.facts_text import facts_text
+from tests.support.releases import FOLDER, RELEASES, written_by
+from tools import release as this_build
+
+UPGRADE = "written by a newer release; upgrade"
+each_release = pytest.mark.parametrize("release", RELEASES)
+
+
+def changed(release, name, **keys):
+    return json.dumps(json.loads(written_by(release, name)) | keys).encode()
+
+
+def test_public_surface_only_grows():
+    promised, offered = this_build.recorded(FOLDER.glob("*/surface.txt")), this_build.surface()
+    assert sorted(promised - offered) == [], "users' scripts depend on these"
+    assert sorted(offered - promised) == [], "run: make record-release"
+
+
+def test_later_releases_will_recognise_these_scripts():
+    known = this_build.recorded((this_build.ROOT / "templates/released").iterdir())
+    assert sorted(this_build.script_hashes() - known) == [], "run: make record-release"
+
+
+@pytest.mark.parametrize("release", [release for release in RELEASES if release != "e244001"])
+def test_released_run_can_be_resumed_without_a_journal(release):
+    plan = parse_plan(written_by(release, "plan.json"))
+    assert plan.can_run
+    assert foreign_parts(plan, plan.inventory, builders.scripts()) == ()
+    calls = [call for call in calls_of(plan.phases) if isinstance(call, Script)]
+    assert {plan.command(call).script for call in calls} == set(plan.files.values())
+
+
+@each_release
+def test_plan_keeps_its_bytes_and_names_its_old_data(release):
+    text = written_by(release, "plan.json").strip()
+    plan = parse_plan(text)
+    assert (plan.text, plan.sha256) == (text, hashlib.sha256(text).hexdigest())
+    assert all(path.endswith(f".kr-{plan.run}") for path in kept_paths(plan).values())
+    assert (len(plan.members), len(kept_paths(plan)), plan.had_quorum) == (3, 3, True)
+    assert leave_out(plan, ["master-2"]).sha256 != plan.sha256
+
+
+@each_release
+def test_inventory_and_backup_metadata_open(release):
+    assert len(load_inventory(FOLDER / release / "inventory.yml").masters) == 3
+    assert read_facts(written_by(release, "backup.json")).snapshot.live_keys > 0
+    assert read_facts(written_by(release, "scheduled-backup.json")).file.size_bytes > 0
+
+
+@each_release
+def test_journal_opens_and_gives_a_report(release, tmp_path):
+    (tmp_path / "journal.jsonl").write_bytes(written_by(release, "journal.jsonl"))
+    events, plan = list(read_journal(tmp_path)), parse_plan(written_by(release, "plan.json"))
+    assert {event["kind"] for event in events}.isdisjoint({"damaged", "unreadable"})
+    assert events[0]["plan_sha256"] == plan.sha256
+    report = make_report(plan, events, "2030-01-01T00:00:00Z", 1.9e9)
+    assert report.outage_began_s
+    assert "keep.copy" in {step.step for step in report.steps if step.ok}
+
+
+@pytest.mark.parametrize(("parse", "name"), [(parse_plan, "plan.json"), (read_facts, "backup.json")])
+def test_readers_check_the_number_and_ignore_new_keys(parse, name):
+    assert parse(b"\xef\xbb\xbf" + changed("a8fcae3c", name, added_later=1)).format == 1
+    with pytest.raises(NewerFormatError, match=UPGRADE):
+        parse(changed("a8fcae3c", name, format=99))
+    for number in (0, "1", None, True):
+        with pytest.raises(FormatError, match="format number"):
+            parse(changed("a8fcae3c", name, format=number))
+
+
+def test_every_other_format_asks_for_an_upgrade(tmp_path):
+    (tmp_path / "plan").write_bytes(changed("a8fcae3c", "plan.json", format=99))
+    (tmp_path / "inventory").write_bytes(written_by("a8fcae3c", "inventory.yml").replace(b"format: 1", b"format: 2"))
+    for read, name in ((read_plan, "plan"), (load_inventory, "inventory")):
+        with pytest.raises(UsageError, match=UPGRADE):
+            read(tmp_path / name)
+    with pytest.raises(NewerFormatError):
+        read_schedule("master-1", facts_text({"file:/backup-x.sh": "# format: 2\n"}))
+    assert UPGRADE in parse_claim('{"format":2}', "1").laptop
+
+
+def test_newer_attempt_in_a_journal_is_named_and_skipped(tmp_path):
+    journal = FileJournal(tmp_path, lambda: "2030-01-01T00:00:00Z")
+    for kind, fields in (("attempt", {"format": 2}), ("step", {}), ("attempt", {"format": 1})):
+        journal.write(kind, **fields)
+    journal.close()
+    unreadable, attempt = read_journal(tmp_path)
+    assert (UPGRADE in unreadable["reason"], attempt["format"]) == (True, 1)
+
+
+@pytest.mark.parametrize("metadata", [b"{", b'{"format": 2}', b'{"format": 1}', b""])
+def test_newer_backup_is_never_passed_over_silently(metadata):
+    text = written_by("a8fcae3c", "backup.json")
+    size_bytes = read_facts(text).file.size_bytes
+    older, newer = kept("lab-20260101t000000z.db", size_bytes, text), kept("lab-20260102t000000z.db", 1, metadata)
+    if metadata:
+        with pytest.raises(RefusedError, match=r"lab-20260102t000000z\.db in there is newer .* its facts file is "):
+            newest_of((older, newer), "lab", "there", ours("runs"), 2e9)
+    else:
+        assert passed_over((older, newer), newest_of((older, newer), "lab", "there", ours("runs"), 2e9)) == (newer,)
+
+
+def test_unreadable_later_run_takes_the_rollback_away():
+    plan = builders.plan()
+    (run,) = past_runs((Seen(plan, {}),), unreadable=["0-earlier", "z-later"])
+    assert run.superseded_by == ("z-later",)
+
+
+def test_versions_compare_as_numbers():
+    assert (is_newer("0.10.0", "0.2.0"), is_newer("0.2.0", "0.2.0"), is_newer("x", "0.2.0")) == (True, False, False)

@@ -1,0 +1,125 @@
+"""List what this build promises to keep, and record it: `make record-release`.
+
+Both lists only grow. `make check` fails if a recorded line is gone, or if something is not recorded yet.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import re
+from collections.abc import Iterable, Iterator
+from pathlib import Path
+from typing import Any
+
+import typer.main
+
+from orchestrator import __version__, errors
+from orchestrator.adapters.templates import read_templates
+from orchestrator.cli.main import app
+from orchestrator.cli.schema import schemas
+from orchestrator.core.model.finding import OVERRIDABLE
+from orchestrator.core.scripts import RELEASED, Scripts
+from orchestrator.core.snapshots.schedule_status import prometheus
+
+ROOT = Path(__file__).parents[1]
+RELEASES = ROOT / "tests/releases"
+_WRITTEN_BY_USERS = ("inventory", "fleet-file")
+
+
+def surface() -> set[str]:
+    """Return one line for each thing that a user's script can depend on."""
+    source = "\n".join(path.read_text() for path in Path(errors.__file__).parent.rglob("*.py"))
+    lines = set(command_lines(typer.main.get_command(app), "orchestrator"))
+    lines |= {f"exit {error.exit_code}" for error in _subclasses(errors.OrchestratorError)}
+    lines |= {f"env {name}" for name in re.findall(r"\bORCHESTRATOR_[A-Z0-9_]*[A-Z0-9]", source)}
+    checks = (ROOT / "docs/reference/checks.md").read_text()  # a test keeps the page complete
+    lines |= {f"check {name}" for name in re.findall(r"^\| `([a-z0-9-]+)` \|", checks, re.MULTILINE)}
+    lines |= {f"override {name}" for name in OVERRIDABLE}
+    lines |= {f"metric {name}" for name in _metrics()}
+    for name, make in schemas().items():
+        lines |= set(schema_lines(name, make()))
+    return lines
+
+
+def command_lines(command: Any, path: str) -> Iterator[str]:
+    """Yield a command with its options, arguments and subcommands. Making a parameter required changes its line."""
+    yield f"command {path}"
+    arguments = [parameter for parameter in command.params if parameter.param_type_name == "argument"]
+    for position, argument in enumerate(arguments, 1):
+        yield f"argument {path} {position}"
+        yield from () if argument.required else (f"argument {path} {position} optional",)
+    for option in (parameter for parameter in command.params if parameter not in arguments):
+        for name in (*option.opts, *option.secondary_opts):
+            line = f"option {path} {name}{'' if option.is_flag or option.count else ' VALUE'}"
+            yield from (line,) if option.required else (line, f"{line} optional")
+    for name, subcommand in getattr(command, "commands", {}).items():
+        yield from command_lines(subcommand, f"{path} {name}")
+
+
+def schema_lines(name: str, schema: dict[str, Any]) -> Iterator[str]:
+    """Yield the paths of a schema. An input may accept more types later; an output must keep exactly its own."""
+    types: dict[str, set[str]] = {}
+    is_input = name in _WRITTEN_BY_USERS
+    for path, kind in _walk(schema, schema.get("$defs", {}), "", with_words=is_input):
+        if path and not path.startswith(".plan."):  # the keys below `plan` are those of `saved-plan`
+            types.setdefault(path, set()).add(kind)
+    for path, kinds in types.items():
+        if is_input:
+            yield from (f"key {name} {path} {kind}" for kind in kinds)
+        else:
+            yield f"json {name} {path} {'|'.join(sorted(kinds))}"
+
+
+def _walk(node: Any, definitions: dict[str, Any], path: str, *, with_words: bool) -> Iterator[tuple[str, str]]:
+    if not isinstance(node, dict):
+        return
+    children = [(path, option) for option in (*node.get("anyOf", ()), *node.get("oneOf", ()))]
+    if "$ref" in node:
+        children.append((path, definitions[node["$ref"].rpartition("/")[2]]))
+    if "type" in node:
+        yield path, node["type"]
+    if with_words:
+        yield from ((path, f"={word}") for word in node.get("enum", ()))
+    children += [(f"{path}.{key}", value) for key, value in node.get("properties", {}).items()]
+    children += [(f"{path}.*", value) for value in node.get("patternProperties", {}).values()]
+    children += [(f"{path}.*", node.get("additionalProperties")), (f"{path}[]", node.get("items"))]
+    children += [(f"{path}[]", item) for item in node.get("prefixItems", ())]
+    for child_path, child in children:
+        yield from _walk(child, definitions, child_path, with_words=with_words)
+
+
+def _subclasses(base: type) -> list[Any]:
+    return [base, *(cls for child in base.__subclasses__() for cls in _subclasses(child))]
+
+
+def _metrics() -> list[str]:
+    return re.findall(r"^# TYPE (.*)$", prometheus("cluster", ()), re.MULTILINE)
+
+
+def script_hashes() -> set[str]:
+    """Return the lines by which a later release recognises this build's host scripts."""
+    scripts = Scripts(read_templates())
+    return {f"{hashlib.sha256(text.encode()).hexdigest()}  {name}" for name, text in scripts.items()}
+
+
+def recorded(paths: Iterable[Path]) -> set[str]:
+    """Return the lines of these files."""
+    return {line for path in paths for line in path.read_text().splitlines()}
+
+
+def _append(path: Path, lines: set[str]) -> None:
+    path.parent.mkdir(exist_ok=True)
+    if lines:
+        with path.open("a") as file:
+            file.writelines(f"{line}\n" for line in sorted(lines))
+    print(f"{path.relative_to(ROOT)}: {len(lines)} new lines")
+
+
+def main() -> None:
+    hashes = ROOT / "templates" / RELEASED
+    _append(RELEASES / __version__ / "surface.txt", surface() - recorded(RELEASES.glob("*/surface.txt")))
+    _append(hashes / f"{__version__}.sha256", script_hashes() - recorded(hashes.iterdir()))
+
+
+if __name__ == "__main__":
+    main()
