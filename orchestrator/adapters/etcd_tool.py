@@ -11,11 +11,12 @@ _ASK_S = 10.0
 
 def tool_version(path: Path) -> str:
     """`3.5.16`; empty if the program does not run here, as one that was built for another machine."""
+    word = "--version" if path.name == "etcd" else "version"
     try:
         asked = subprocess.run(
-            [str(path.absolute()), "version"], capture_output=True, text=True, timeout=_ASK_S, check=False
+            [str(path.absolute()), word], capture_output=True, text=True, timeout=_ASK_S, check=False
         )
     except (OSError, subprocess.TimeoutExpired, UnicodeDecodeError):
         return ""
-    found = re.match(r"etcd(?:utl|ctl) version: (\S+)", asked.stdout)
+    found = re.match(r"etcd(?:utl|ctl)? [vV]ersion: (\S+)", asked.stdout)
     return found[1] if found else ""

@@ -5,6 +5,7 @@ from __future__ import annotations
 import mmap
 import threading
 from collections.abc import Callable
+from contextlib import suppress
 from pathlib import Path
 
 from orchestrator.errors import RefusedError, UsageError, program
@@ -45,16 +46,19 @@ def open_snapshot(
         hashing.join()
 
 
-def open_keys(path: Path, progress: Callable[[int], None]) -> Keyspace:
+def open_keys(path: Path, progress: Callable[[int], None], skipped: list[str] | None = None) -> Keyspace:
     """Find every key of a snapshot. The file is not verified: that takes ten times longer.
 
     ``progress`` receives the number of bytes read. Raises UsageError if there is no file, RefusedError if its keys
-    cannot be read.
+    cannot be read. With ``skipped``, damaged pages are listed there instead.
     """
     buffer = _mapped(path)
     try:
         refuse_strange_size(buffer)
-        return survey(Database(buffer[: body_bytes(len(buffer))]), report=progress)
+        body = buffer[: body_bytes(len(buffer))]
+        with suppress(CorruptError):  # the careful walk takes twice as long
+            return survey(Database(body), report=progress)
+        return survey(Database(body, skipped), report=progress)
     except (CorruptError, SnapshotError) as error:
         raise RefusedError(
             f"snapshot {path}: {error}", program("orchestrator", "snapshot", "verify", str(path))

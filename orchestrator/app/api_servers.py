@@ -46,7 +46,7 @@ async def find_api(cluster: Cluster) -> HostApi:
     declared = {host.name: host for host in cluster.inventory.stopped}
     seen = await cluster.observe(declared.keys() & cluster.remotes.keys(), all_must_answer=False)
     refusals.refuse_claimed(seen)
-    faults = []
+    faults = [f"{name}: {why}" for name, why in seen.reasons.items()]
     for name, view in seen.views.items():
         if not view.api.is_there:
             continue

@@ -154,6 +154,9 @@ async def _look(cluster: Cluster, hosts: Iterable[Host]) -> Seen:
     cluster.reporter.note(f"checking {len(answering)} of {len(masters)} masters")
     seen = await cluster.observe(masters, all_must_answer=False)
     refusals.refuse_claimed(seen)
+    refusals.refuse_ambiguous(seen)
+    for fault in (fault for view in seen.views.values() for fault in view.faults if fault.name == "second-etcd"):
+        cluster.reporter.note(f"{fault.host}: {fault.what}")
     return seen
 
 

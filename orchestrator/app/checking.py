@@ -4,22 +4,25 @@ from __future__ import annotations
 
 import asyncio
 import shutil
-from dataclasses import dataclass
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
+from orchestrator.app.health import examine
 from orchestrator.app.refusals import refuse_blocked, refuse_claimed
-from orchestrator.core.checks import Method, check_all
+from orchestrator.core.checks import Method, blockers, check_all
 from orchestrator.core.checks.backup_facts import check_metadata
 from orchestrator.core.checks.cluster import hook_missing
+from orchestrator.core.checks.diagnosis import Diagnosis, diagnose
 from orchestrator.core.checks.hosts import no_answer
 from orchestrator.core.hosts.completion import NodeAddresses, complete
 from orchestrator.core.hosts.etcd_tools import Tool, ToolPlace
 from orchestrator.core.inventory.declared import HookPlace, VolumesHook
 from orchestrator.core.model.call import Script
-from orchestrator.core.model.finding import Finding, in_order, overridden
+from orchestrator.core.model.finding import Finding, in_order, overridden, unchecked
 from orchestrator.core.text import count
 from orchestrator.engine.observe import Seen
-from orchestrator.errors import UsageError
+from orchestrator.errors import NextStep, RefusedError, UsageError, ours
 
 if TYPE_CHECKING:
     from orchestrator.app.cluster import Cluster
@@ -36,11 +39,15 @@ class Checked:
     seen: Seen
     snapshot: SnapshotFacts | None
 
-    def refuse(self, inventory: Inventory, taken_over: str = "") -> None:
+    def refuse(self, inventory: Inventory, taken_over: str = "", following: NextStep | None = None) -> None:
         """Raises OrchestratorError if another run holds a host, a master does not answer, or a check blocks."""
         refuse_claimed(self.seen, taken_over)
         self.seen.refuse_silent(inventory)
-        refuse_blocked(self.findings)
+        try:
+            refuse_blocked(self.findings)
+        except RefusedError as error:
+            error.next_step = following or error.next_step
+            raise
 
 
 async def check(
@@ -74,6 +81,18 @@ async def check(
     return Checked(findings, seen, snapshot)
 
 
+async def diagnosed(
+    cluster: Cluster, checked: Checked, options: Sequence[str], *, compare_data: bool
+) -> tuple[Checked, Diagnosis]:
+    """Examine the serving members, too, and diagnose the cluster. ``options`` are those for `plan`, if any."""
+    more = await examine(cluster, checked.seen.views, compare_data=compare_data)
+    checked = replace(checked, findings=in_order((*checked.findings, *more)))
+    if options and any(finding.name == "quorum-healthy" for finding in blockers(checked.findings)):
+        options = (*options, "--override", "quorum-healthy")
+    plan = ours("plan", *options) if options else None
+    return checked, diagnose(cluster.inventory, checked.seen.views, checked.findings, plan)
+
+
 async def _missing_hooks(cluster: Cluster) -> tuple[Finding, ...]:
     """Blockers for programs of the volumes policy that are missing or not executable. Changes nothing."""
     policy = cluster.inventory.policies.volumes
@@ -87,8 +106,13 @@ async def _missing_hooks(cluster: Cluster) -> tuple[Finding, ...]:
         cluster.look(host, Script(file="observe/is_program.sh", values={"program": name})) for host, name in places
     )
     outputs = await asyncio.gather(*looks)
-    refused = (place for place, output in zip(places, outputs, strict=True) if output.exit_code not in (0, None))
-    return tuple(hook_missing(*place) for place in refused)
+    findings = []
+    for (host, name), output in zip(places, outputs, strict=True):
+        if output.exit_code is None and host in cluster.remotes:
+            findings.append(unchecked("volumes-hook", host, f"whether {name} exists: {output.detail}", "check again"))
+        elif output.exit_code:
+            findings.append(hook_missing(host, name))
+    return tuple(findings)
 
 
 def known_strategy(cluster: Cluster, name: str) -> StrategyName:

@@ -58,7 +58,9 @@ def read_snapshot(cluster: Cluster, path: Path, overrides: frozenset[str]) -> Re
         found = open_snapshot(path, reader, index, nodes, allow_unhashed="unhashed" in overrides, progress=progress)
     contents = reader.result()
     addresses = dict.fromkeys(contents.nodes, "") | {node.name: node.address for node in nodes.nodes}
-    return ReadSnapshot(found.facts.model_copy(update=contents.origin), contents, index, found.keys, addresses)
+    managed_by = tuple(sorted({node.managed_by for node in nodes.nodes if node.managed_by}))
+    facts = found.facts.model_copy(update=contents.origin | {"managed_by": managed_by})
+    return ReadSnapshot(facts, contents, index, found.keys, addresses)
 
 
 async def find_cost(

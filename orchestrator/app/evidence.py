@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Mapping
 from dataclasses import replace
 
@@ -27,11 +26,20 @@ async def find_evidence(cluster: Cluster, plan: Plan, proof: Mapping[str, str]) 
         views = await _look_at_masters(cluster, plan)
     except OrchestratorError as error:
         return found.model_copy(update={"missing": (error.message,)})
-    members = await asyncio.gather(
-        *(_ask_member(cluster, plan, views[it.host], it, proof) for it in plan.facts if it.host in views)
-    )
+    members = [  # in turn: the cluster serves again, and a hash blocks a member's writes
+        await _ask_member(cluster, plan, views[fact.host], fact, proof) for fact in plan.facts if fact.host in views
+    ]
     found = found.model_copy(update={"members": tuple(members)})
     return await _with_objects(cluster, found, views, plan.cost or Cost())
+
+
+async def count_again(cluster: Cluster, plan: Plan, evidence: Evidence) -> Evidence:
+    """Return the evidence with new counts of objects, without hashing the members again."""
+    try:
+        views = await _look_at_masters(cluster, plan)
+    except OrchestratorError:
+        return evidence
+    return await _with_objects(cluster, evidence, views, plan.cost or Cost())
 
 
 async def _look_at_masters(cluster: Cluster, plan: Plan) -> dict[str, MasterView]:

@@ -16,8 +16,9 @@ from orchestrator.adapters.source import FileSource
 from orchestrator.app.cluster import Cluster
 from orchestrator.app.identity import new_attempt
 from orchestrator.app.located import Located
-from orchestrator.app.refusals import refuse_claimed
+from orchestrator.app.refusals import refuse_ambiguous, refuse_claimed
 from orchestrator.app.rehearsal_programs import RehearsalPrograms
+from orchestrator.core.hosts.view import ApiServer
 from orchestrator.core.inventory.inventory import Role
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.header import Values
@@ -46,8 +47,9 @@ async def rehearse_on(cluster: Cluster, host: str, source: Located, chosen: Rehe
     reader = ContentsReader()
     facts = (await asyncio.to_thread(open_snapshot, source.path, reader, allow_unhashed=True)).facts
     remote, contents = await _log_in(cluster, host), reader.result()
-    own, own_keys = await _look_at_host(cluster, host)
-    api = _api_values(contents, chosen.encryption.removeprefix(f"{host}:") or own_keys) if chosen.needs_api else {}
+    own, server = await _look_at_host(cluster, host)
+    encryption = chosen.encryption.removeprefix(f"{host}:") or server.encryption
+    api = _api_values(contents, encryption, server.api_flags if server.is_there else None) if chosen.needs_api else {}
     there = _There(cluster, remote, await _settle(remote))
     try:
         await _prepare(there, facts, own, chosen)
@@ -66,14 +68,14 @@ async def rehearse_on(cluster: Cluster, host: str, source: Located, chosen: Rehe
         raise OrchestratorError(f"{host}: {error}") from error
 
 
-def _api_values(contents: Contents, encryption: str) -> Values:
+def _api_values(contents: Contents, encryption: str, api_flags: tuple[str, ...] | None) -> Values:
     """What a host needs to start an API server, and to list the objects. Raises UsageError if it lacks the keys."""
     if not encryption:
         api_rehearsal.refuse_encrypted(contents)
     return {
         "resources": " ".join(api_rehearsal.resources_in(contents)),
         "egress": json.dumps(api_rehearsal.NOWHERE),
-        "options": api_rehearsal.server_options(contents.prefix, encryption),
+        "options": api_rehearsal.server_options(contents.prefix, encryption, api_flags),
     }
 
 
@@ -141,16 +143,17 @@ async def _log_in(cluster: Cluster, host: str) -> Remote:
     return remote
 
 
-async def _look_at_host(cluster: Cluster, host: str) -> tuple[Values, str]:
-    """The values by which a host finds its own etcd and API server, and the path of its encryption configuration; empty
+async def _look_at_host(cluster: Cluster, host: str) -> tuple[Values, ApiServer]:
+    """The values by which a host finds its own etcd and API server, and that server's settings; empty
     for what it lacks. Raises LockedError if a run holds the host."""
     if cluster.inventory.host(host).role not in (Role.MASTER, Role.API):
-        return {}, ""
+        return {}, ApiServer(is_there=False)
     seen = await cluster.observe({host})
     refuse_claimed(seen)
+    refuse_ambiguous(seen)
     etcd, api = seen.views[host].member.config, seen.views[host].api
     values: Values = {"member": etcd.member_path if etcd else "", "api_port": str(api.port) if api.is_there else ""}
-    return values, api.encryption
+    return values, api
 
 
 async def _settle(remote: Remote) -> str:

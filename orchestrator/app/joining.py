@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+from pathlib import Path
+
 from orchestrator.app import checking, refusals
 from orchestrator.app.cluster import Cluster
 from orchestrator.app.identity import laptop, new_run
 from orchestrator.app.plan_header import brief, plan_with_header
+from orchestrator.app.planning import tool_file
 from orchestrator.app.relay_links import find_relay
 from orchestrator.core.checks.member import carriers, check_join, room_to_join
 from orchestrator.core.hosts.view import MasterView
@@ -23,8 +26,9 @@ _OF_RESTORES = frozenset(("quorum-healthy", "volumes-policy", "left-out", "unkno
 """Checks for a restore alone: a join needs a healthy quorum, and does not touch persistent volumes."""
 
 
-async def plan_join(cluster: Cluster, host: str, overrides: frozenset[str]) -> Plan:
+async def plan_join(cluster: Cluster, host: str, overrides: frozenset[str], etcd: Path | None = None) -> Plan:
     """The plan of a join; changes nothing. Raises OrchestratorError if a check blocks or the host does not answer."""
+    brought = tool_file(etcd) if etcd else None
     cluster = await _with_carriers(cluster, host)
     masters = [it.name for it in cluster.inventory.masters]
     checked = await checking.check(cluster, None, overrides | _OF_RESTORES, checking.without_tool(cluster))
@@ -36,7 +40,7 @@ async def plan_join(cluster: Cluster, host: str, overrides: frozenset[str]) -> P
     findings = own + _of_masters(checked.findings, masters)
     refusals.refuse_blocked(findings)
     run = new_run(cluster.clock)
-    phases = Join(cluster.inventory, views, cluster.distro, run, laptop(), host).phases()
+    phases = Join(cluster.inventory, views, cluster.distro, run, laptop(), host, brought).phases()
     copied = max(view.volume.database_bytes or view.volume.data_bytes for name, view in views.items() if name != host)
     return plan_with_header(
         cluster,
@@ -45,6 +49,7 @@ async def plan_join(cluster: Cluster, host: str, overrides: frozenset[str]) -> P
         views,
         phases,
         brief(RESTART_S + copied // COPY_BYTES_PER_S, 0 if aided else views[host].volume.database_bytes),
+        tool=brought,
         relay=await find_relay(cluster, views),
         overrides=tuple(sorted(overrides)),
         findings=findings,

@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from orchestrator.adapters.stores.first_bytes import is_plain
 from orchestrator.core.snapshots.locations import Local, Location, OnHost
+from orchestrator.errors import OrchestratorError
 from orchestrator.ports import Reporter
 
 LAPTOP = "laptop"
@@ -24,6 +26,28 @@ class Located:
     address: str
     origin: OnHost | None = None
     facts: bytes = b""
+
+
+def database_of(location: Local) -> Local:
+    """Return the database in a data directory of etcd; any other location stays as it is."""
+    databases = (Path(location.path, below) for below in ("member/snap/db", "snap/db"))
+    return next((Local(str(path)) for path in databases if os.path.isfile(path)), location)  # noqa: PTH113 - never raises
+
+
+@contextmanager
+def under_its_name(snapshot: Located) -> Iterator[None]:
+    """Make errors name the file as the operator does, not the temporary copy that is read."""
+    try:
+        yield
+    except OrchestratorError as error:
+        copy, step = str(snapshot.path), error.next_step
+        if str(snapshot.path.absolute()) != snapshot.address:
+            error.message = error.message.replace(copy, snapshot.address)
+            if step:
+                error.next_step = replace(
+                    step, words=tuple(word.replace(copy, snapshot.address) for word in step.words)
+                )
+        raise
 
 
 def in_place(location: Location) -> Located | None:

@@ -5,9 +5,11 @@ from __future__ import annotations
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 
 from orchestrator.adapters.snapshot_file import open_snapshot
+from orchestrator.adapters.source import FileSource
 from orchestrator.adapters.stores.master import MasterSnapshot
 from orchestrator.adapters.stores.spool import Spool
 from orchestrator.app.cluster import Cluster
@@ -42,6 +44,14 @@ class Making:
         outcome = await self.remote.act(step, self.attempt, self.cluster.command(script))
         if outcome.ended is not Ended.DONE:
             raise NoSnapshotError(f"the snapshot failed: {outcome.last_words}")
+
+    async def send(self, path: Path, name: str) -> None:
+        """Copy a file from the laptop into the run's directory."""
+        source, host = FileSource(path), self.remote.name
+        moved = partial(self.cluster.reporter.moved, host, total_bytes=source.size_bytes)
+        outcome = await self.remote.push(source, f"{self.folder}/{name}", "", self.attempt, moved)
+        if outcome.ended is not Ended.DONE:
+            raise NoSnapshotError(f"cannot copy {path}: {outcome.last_words}")
 
     async def bring(self, spool: Spool, name: str) -> SnapshotFacts:
         """Copy the snapshot into the spool's part of that name, and read all of it."""
@@ -80,7 +90,7 @@ async def made_on(cluster: Cluster, view: MasterView, run: str) -> AsyncIterator
         yield making
     finally:
         snapshot = f"{making.folder}/safety.db"
-        command = Command(("rm", "-f", snapshot, f"{snapshot}.part"))
+        command = Command(("rm", "-f", snapshot, f"{snapshot}.part", f"{making.folder}/etcd"))
         outcome = await remote.act("backup.remove", attempt, command)
         if outcome.ended is not Ended.DONE:
             cluster.reporter.note(f"{host}: {snapshot} may be left there: {outcome.detail}")
@@ -91,5 +101,7 @@ def _verified(part: Path) -> SnapshotFacts:
     try:
         facts = open_snapshot(part, reader).facts
     except SnapshotError as error:
-        raise NoSnapshotError(error.message) from error
+        raise NoSnapshotError(
+            error.message.replace(f"snapshot {part}: ", "").removesuffix(f"; {error.remedy}")
+        ) from error
     return facts.model_copy(update=reader.result().origin)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
@@ -21,7 +22,7 @@ from orchestrator.core.snapshots.objects import (
     services_with_selector,
 )
 from orchestrator.core.snapshots.recovery import NAMESPACES, place_of
-from orchestrator.core.text import with_advice
+from orchestrator.core.text import count, with_advice
 from orchestrator.errors import RefusedError, UsageError
 from orchestrator.etcd.objects import ObjectError
 from orchestrator.etcd.registry import ObjectKey
@@ -55,8 +56,17 @@ class Found:
 
 def open_store(path: Path, reporter: Reporter) -> Store:
     """Read the keys of a snapshot, with progress. Raises UsageError, or RefusedError if it cannot be read."""
+    skipped: list[str] = []
     with reading(path, reporter) as progress:
-        return Store(open_keys(path, progress))
+        store = Store(open_keys(path, progress, skipped))
+    if skipped:
+        with reporter.aside():
+            print(
+                f"warning: {count(len(skipped), 'damaged page')} skipped ({skipped[0]}): objects may be missing, be "
+                "shown in an older version, or be shown although they were deleted",
+                file=sys.stderr,
+            )
+    return store
 
 
 def open_intact_store(path: Path, reporter: Reporter, *, allow_unhashed: bool) -> Store:

@@ -128,7 +128,7 @@ def _plan_restore(
 
 
 def tool_file(path: Path) -> ToolFile:
-    """The operator's own etcdutl, hashed. Raises UsageError."""
+    """Hash a binary that the operator brings. Raises UsageError."""
     try:
         with path.open("rb") as file:
             return ToolFile(

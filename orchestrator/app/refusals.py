@@ -6,6 +6,7 @@ from collections.abc import Iterable, Sequence
 
 from orchestrator.core.checks import blockers
 from orchestrator.core.model.finding import Finding
+from orchestrator.core.text import listed
 from orchestrator.engine.observe import Seen
 from orchestrator.errors import LockedError, RefusedError, ours
 
@@ -20,6 +21,12 @@ def refuse_claimed(seen: Seen, taken_over: str = "") -> None:
             )
 
 
+def refuse_ambiguous(seen: Seen) -> None:
+    """Raise RefusedError if it is unclear on any host which etcd is the cluster's."""
+    faults = (fault for view in seen.views.values() for fault in view.faults)
+    refuse_blocked(fault for fault in faults if fault.name in ("etcd-ambiguous", "static-pod-path"))
+
+
 def refuse_blocked(findings: Iterable[Finding], options: Sequence[str] = (), plan_options: Sequence[str] = ()) -> None:
     """Raises RefusedError if a check blocks.
 
@@ -28,7 +35,7 @@ def refuse_blocked(findings: Iterable[Finding], options: Sequence[str] = (), pla
     """
     if stopping := blockers(tuple(findings)):
         first = stopping[0]
-        where = f"{first.host}: " if first.host else ""
+        where = f"{first.host or listed(first.hosts)}: " if first.host or first.hosts else ""
         more = f" (and {len(stopping) - 1} more)" if len(stopping) > 1 else ""
         remedy = f"; {first.remedy}" if first.remedy else ""
         following = ours("check", *options)

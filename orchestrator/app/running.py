@@ -23,18 +23,18 @@ from orchestrator.app.notify import notify
 from orchestrator.app.push_sources import Sources
 from orchestrator.app.reports import write_after
 from orchestrator.app.resumable import ended_before_replacement, prepare_resume
-from orchestrator.app.served import api_error, ask_api_servers, ask_for_old_pods, old_pods_error
+from orchestrator.app.served import api_error, ask_api_servers, ask_for_old_pods, judge_settled, old_pods_error
 from orchestrator.app.terminal import ask
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.plan import Pause, Plan
 from orchestrator.core.plans.current_workers import disrupts_more
 from orchestrator.core.proof.evidence import Evidence
-from orchestrator.core.proof.served import Served, judge_served
+from orchestrator.core.proof.served import Served
 from orchestrator.core.report.run_report import End
 from orchestrator.core.runs.down import Component, still_down
 from orchestrator.core.runs.result import Result
 from orchestrator.core.runs.timeline import Event, all_attempts, outage
-from orchestrator.core.text import rate_of
+from orchestrator.core.text import listed, rate_of
 from orchestrator.core.timeouts import FAREWELL_S, SERVED_WAIT_S
 from orchestrator.engine.coordinator import Coordinator
 from orchestrator.engine.hooks import Hooks
@@ -215,10 +215,15 @@ async def _with_evidence(
     unready = [host.name for host in plan.inventory.workers if host.name in coordinator.result.failed_workers]
     judged = plan.model_copy(update={"inventory": plan.inventory.leave_out(unready)})
     answers = await ask_api_servers(cluster, judged, proof, SERVED_WAIT_S)
-    evidence, old_pods = await asyncio.gather(  # after the API servers: it counts what was written meanwhile
+    evidence, (old_pods, unasked) = await asyncio.gather(  # after the API servers: it counts what was written meanwhile
         find_evidence(cluster, plan, proof), ask_for_old_pods(cluster, plan)
     )
-    served = judge_served(judged, answers, proof, evidence) if answers else None
+    served = None
+    if answers:
+        served, evidence = await judge_settled(cluster, judged, answers, proof, evidence)
+    if served and unasked:
+        why = f"pods with old watches on {listed(unasked)}: no answer"
+        served = served.model_copy(update={"unchecked": (*served.unchecked, why)})
     if served and served.failures:
         with contextlib.suppress(OSError):
             journal.write("api-unproven", failures=[str(failure) for failure in served.failures])

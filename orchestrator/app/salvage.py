@@ -14,7 +14,7 @@ from orchestrator.app.cluster import Cluster
 from orchestrator.app.identity import new_run
 from orchestrator.app.made_snapshot import NoSnapshotError, made_on
 from orchestrator.core import timeouts
-from orchestrator.core.hosts.etcd_config import EtcdConfig
+from orchestrator.core.hosts.needs import program_values
 from orchestrator.core.hosts.view import MasterView
 from orchestrator.core.model.call import Script
 from orchestrator.core.plans.steps import script_of
@@ -32,7 +32,7 @@ from orchestrator.errors import OrchestratorError, RefusedError, ours
 from orchestrator.etcd.snapshot import SnapshotFacts
 from orchestrator.etcd.wal import WalError
 
-ETCD, SALVAGE = "stage.etcd", "backup.salvage"
+ETCD, SALVAGE, DATABASE = "stage.etcd", "backup.salvage", "backup.database"
 """The steps of a salvage on a host; each runs the script of its name."""
 
 
@@ -48,8 +48,9 @@ class Salvaged:
     silent: Mapping[str, str]
 
 
-async def salvage(cluster: Cluster, path: Path, only: str | None) -> Salvaged:
-    """Write the snapshot to ``path``, which ends in `.db`. ``only`` names the master to take it from.
+async def salvage(cluster: Cluster, path: Path, only: str | None, etcd: Path | None = None) -> Salvaged:
+    """Write the snapshot to ``path``, which ends in `.db`. ``only`` names the master to take it from, and
+    ``etcd`` is a binary to send. If no log can be replayed, the newest intact database is taken.
 
     Raises RefusedError if a quorum answers, or if the masters hold data of different clusters; OrchestratorError if no
     master has data that etcd can open.
@@ -62,7 +63,7 @@ async def salvage(cluster: Cluster, path: Path, only: str | None) -> Salvaged:
         view = views[candidate.host]
         cluster.reporter.note(f"salvaging the data of {candidate.host}: {candidate.words}")
         try:
-            snapshot = await _take(cluster, view, candidate, folder.spool, path.stem, run)
+            snapshot = await _take(cluster, view, candidate, folder.spool, path.stem, run, etcd)
         except NoSnapshotError as error:
             failed[candidate.host] = str(error)
             cluster.reporter.note(f"{candidate.host}: {error}")
@@ -72,14 +73,48 @@ async def salvage(cluster: Cluster, path: Path, only: str | None) -> Salvaged:
             return Salvaged(path, facts, found, failed, silent)
         finally:
             folder.spool.discard(path.stem)
+    usable = {host: views[host] for host in failed if views[host].member.config and views[host].volume.database_bytes}
+    usable = {host: view for host, view in usable.items() if only or not view.member.is_newborn}
+    try:
+        if best := await _best_database(cluster, usable, folder.spool, path.stem, failed):
+            facts = describe_backup(cluster.inventory.cluster, at_utc, views[best[0]], best[1])
+            await folder.keep(path.stem, folder.spool.part(f"{path.stem}-{best[0]}"), facts, lambda _: None)
+            return Salvaged(path, facts, found, failed, silent)
+    finally:
+        for host in usable:
+            folder.spool.discard(f"{path.stem}-{host}")
     why = "; ".join(f"{host}: {reason}" for host, reason in (failed | silent).items()) or "no master answers"
     raise OrchestratorError(f"nothing salvaged: {why}", ours("check"))
+
+
+async def _best_database(
+    cluster: Cluster, views: Mapping[str, MasterView], spool: Spool, name: str, failed: dict[str, str]
+) -> tuple[str, SnapshotFacts] | None:
+    """Copy each master's database, and return the intact one with the highest index. Adds reasons to ``failed``."""
+    intact: dict[str, SnapshotFacts] = {}
+    run = new_run(cluster.clock)
+    for host, view in views.items():
+        assert view.member.config is not None
+        cluster.reporter.note(f"reading the database of {host}, without its log")
+        values = {"member": view.member.config.member_path}
+        try:
+            async with made_on(cluster, view, run) as making:
+                await making.act(
+                    DATABASE, Script(file=script_of(DATABASE), values={**values}, timeout_s=timeouts.COPY_S)
+                )
+                intact[host] = await making.bring(spool, f"{name}-{host}")
+        except NoSnapshotError as error:
+            failed[host] += f"; its database: {error}"
+    if len({facts.kube_system_uid for facts in intact.values()}) > 1:
+        raise RefusedError("the masters hold data of different clusters: choose a master with --from")
+    return max(intact.items(), key=lambda item: (item[1].consistent_index or 0, item[1].revision), default=None)
 
 
 async def _look(cluster: Cluster) -> Seen:
     """What the masters say; some may be silent. Raises LockedError during a run, RefusedError if there is a quorum."""
     seen = await cluster.observe([host.name for host in cluster.inventory.masters], all_must_answer=False)
     refusals.refuse_claimed(seen)
+    refusals.refuse_ambiguous(seen)
     if any(view.member.has_quorum for view in seen.views.values()):
         raise RefusedError("the members have a quorum: take a backup instead", ours("backup", "--to", "."))
     return seen
@@ -115,19 +150,18 @@ async def _log_end(cluster: Cluster, view: MasterView) -> Candidate | str:
 
 
 async def _take(
-    cluster: Cluster, view: MasterView, candidate: Candidate, spool: Spool, name: str, run: str
+    cluster: Cluster, view: MasterView, candidate: Candidate, spool: Spool, name: str, run: str, brought: Path | None
 ) -> SnapshotFacts:
     """Salvage one member's data into the spool's part. Raises NoSnapshotError."""
     etcd = view.member.config
     assert etcd is not None
     async with made_on(cluster, view, run) as making:
-        program = etcd.program or f"{making.folder}/etcd"
-        if not etcd.program:
-            await making.act(ETCD, _copy_program(etcd, program))
+        program = etcd.program if etcd.program and not brought else f"{making.folder}/etcd"
+        if brought:
+            await making.send(brought, "etcd")
+        if program != etcd.program:
+            copy = program_values(etcd, program, is_brought=bool(brought))
+            await making.act(ETCD, Script(file=script_of(ETCD), values={**copy}, timeout_s=timeouts.COPY_S))
         values = salvage_values(candidate, etcd, program)
         await making.act(SALVAGE, Script(file=script_of(SALVAGE), values=values, timeout_s=timeouts.COPY_S))
         return await making.bring(spool, name)
-
-
-def _copy_program(etcd: EtcdConfig, program: str) -> Script:
-    return Script(file=script_of(ETCD), values={"image": etcd.image, "program": program}, timeout_s=timeouts.COPY_S)

@@ -3,20 +3,24 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 
 from orchestrator.app.cluster import Cluster
+from orchestrator.app.evidence import count_again
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.proof.api_answers import ApiAnswers, api_looks, read_api, without_watch
+from orchestrator.core.proof.evidence import Evidence
 from orchestrator.core.proof.old_pods import END_OLD_PODS, OldPods, find_old_pods, looks_at_pods, read_ages
-from orchestrator.core.proof.served import Served, judge_alive, judge_servers
+from orchestrator.core.proof.served import Served, judge_alive, judge_served, judge_servers, may_be_transient
 from orchestrator.core.text import count, few
 from orchestrator.core.timeouts import SERVED_POLL_S
 from orchestrator.errors import HaltedError, UnprovenError
 
 VERIFY = "verify"
 """The name under which progress is shown. It is not a phase of the plan: the run is complete before it."""
+_RECOUNTS, _RECOUNT_AFTER_S = 6, 5.0
+"""Together twice the life of an API server's lease."""
 
 
 async def ask_api_servers(
@@ -43,6 +47,22 @@ async def ask_api_servers(
     return answers
 
 
+async def judge_settled(
+    cluster: Cluster, plan: Plan, answers: Sequence[ApiAnswers], proof: Mapping[str, str], evidence: Evidence | None
+) -> tuple[Served, Evidence | None]:
+    """Judge the answers. Count again while the only failures are differences that short-lived objects can cause."""
+    served, looks = judge_served(plan, answers, proof, evidence), api_looks(plan)
+    for _ in range(_RECOUNTS):
+        if cluster.stop.requested or not may_be_transient(plan, served, proof):
+            break
+        cluster.reporter.waiting(VERIFY, {failure.host or "cluster": failure.what for failure in served.failures})
+        await cluster.clock.sleep(_RECOUNT_AFTER_S)
+        again = await _ask_all(cluster, {old.host: without_watch(looks[old.host]) for old in answers}, shown=False)
+        evidence = evidence and await count_again(cluster, plan, evidence)
+        served = judge_served(plan, tuple(map(ApiAnswers.with_renewals_of, again, answers)), proof, evidence)
+    return served, evidence
+
+
 async def _ask_all(cluster: Cluster, looks: Mapping[str, Script], *, shown: bool = True) -> tuple[ApiAnswers, ...]:
     ask = _ask_with_progress if shown else _ask
     return tuple(await asyncio.gather(*(ask(cluster, host, look) for host, look in looks.items())))
@@ -60,7 +80,9 @@ async def _ask(cluster: Cluster, host: str, look: Script) -> ApiAnswers:
     output = await cluster.look(host, look)
     if output.exit_code != 0:
         said = output.detail or output.stderr.decode("utf-8", "replace").strip()
-        return ApiAnswers(host=host, unasked=f"the look failed: {said}")
+        if host not in cluster.remotes:  # there was never a connection, so asking again cannot help
+            return ApiAnswers(host=host, unasked=f"the probe failed: {said}")
+        return ApiAnswers(host=host, fault=f"the probe failed: {said}")
     return read_api(host, output.text)
 
 
@@ -72,11 +94,12 @@ def api_error(served: Served | None) -> UnprovenError | None:
     return UnprovenError(f"etcd is proven, the API is not: {words}", served.next_step)
 
 
-async def ask_for_old_pods(cluster: Cluster, plan: Plan) -> OldPods:
-    """The pods that are older than the restored cluster, on the hosts that answer."""
+async def ask_for_old_pods(cluster: Cluster, plan: Plan) -> tuple[OldPods, tuple[str, ...]]:
+    """Find the pods that are older than the restored cluster, and the hosts that could not say."""
     looks = {host: look for host, look in looks_at_pods(plan).items() if host in cluster.opened}
     outputs = await asyncio.gather(*(cluster.look(host, look) for host, look in looks.items()))
-    return find_old_pods({host: read_ages(it.text) for host, it in zip(looks, outputs, strict=True) if not it.failure})
+    ages = {host: read_ages(output.text) for host, output in zip(looks, outputs, strict=True) if output.exit_code == 0}
+    return find_old_pods(ages), tuple(host for host in looks if host not in ages)
 
 
 def old_pods_error(found: OldPods) -> HaltedError | None:

@@ -205,3 +205,9 @@ Destroyed = Annotated[
 def answers(volumes_done: bool) -> frozenset[str]:
     """The flags with which the operator has already answered what a run may ask."""
     return frozenset(("--volumes-done",)) if volumes_done else frozenset()
+
+
+Etcd = Annotated[
+    Path | None,
+    typer.Option("--etcd", metavar="FILE", help="etcd binary to send, if its image gives none."),
+]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
@@ -26,15 +27,19 @@ def check(
     without: options.Without = None,
     gone: options.Gone = None,
     take_over: options.TakeOver = "",
+    compare_data: Annotated[
+        bool, typer.Option("--compare-data", help="Hash large databases too; blocks writes.")
+    ] = False,
     host_timeout: options.HostTimeout = "",
     as_json: options.Json = False,
     quiet: options.Quiet = False,
 ) -> None:
-    """Check every host and say what would block a restore. Changes nothing.
+    """Say whether a restore is needed, and what would block it. Changes nothing.
 
     Example: orchestrator check -i cluster.yml --snapshot backup.db
     """
     from orchestrator.adapters.screen.check_tables import print_findings
+    from orchestrator.adapters.screen.pieces import print_next, print_text
     from orchestrator.adapters.screen.reporters import stdout
     from orchestrator.app import checking
 
@@ -42,25 +47,33 @@ def check(
         overrides = frozenset(override or ())
         opening = opened(inventory, quiet=quiet, without=without, gone=gone)
         async with with_any_snapshot(snapshot, opening) as (cluster, found):
-            facts, kept_facts, nodes = None, b"", None
+            facts, kept_facts, nodes, flags = None, b"", None, []
             if found:
                 from orchestrator.app.cost import read_snapshot
+                from orchestrator.app.planning import check_options
 
                 read = read_snapshot(cluster, found.path, overrides)
                 facts, kept_facts, nodes = read.facts, found.facts, read.nodes
+                flags = check_options(cluster.inventory, found.address, sorted(overrides), take_over)
+                flags += ["--identity", str(identity)] if identity else []
             method = checking.method_of(checking.known_strategy(cluster, ""), None, take_over)
             checked = await checking.check(
                 cluster, facts, overrides, method, kept_facts=kept_facts, nodes=nodes, all_must_answer=False
             )
+            checked, diagnosis = await checking.diagnosed(cluster, checked, flags, compare_data=compare_data)
             hosts = (*checked.seen.views, *checked.seen.silent)
+            following = diagnosis.command.line(str(inventory), sys.argv[1:])
             with cluster.reporter.aside():
                 if as_json:
                     from orchestrator.core.report.json_output import check_json
 
-                    print_json(check_json(checked.findings, hosts))
+                    print_json(check_json(checked.findings, hosts, diagnosis.sentence, following))
                 else:
                     print_findings(stdout(), checked.findings, hosts)
-            checked.refuse(cluster.inventory, take_over)
+                    print_text(stdout(), diagnosis.sentence, "diagnosis: ")
+            checked.refuse(cluster.inventory, take_over, diagnosis.command)
+        if not as_json:
+            print_next(stdout(), following)
 
     run_command(work, inventory)
 

@@ -103,6 +103,7 @@ def join(
     ],
     inventory: options.Inventory,
     dry_run: options.DryRun = False,
+    etcd: options.Etcd = None,
     override: options.Override = None,
     confirm: options.Confirm = None,
     host_timeout: options.HostTimeout = "",
@@ -121,7 +122,7 @@ def join(
     async def work() -> None:
         ended = None
         async with opened(inventory, quiet=quiet, confirm=confirm, master=host) as cluster:
-            made = await joining.plan_join(cluster, host, frozenset(override or ()))
+            made = await joining.plan_join(cluster, host, frozenset(override or ()), etcd)
             if not dry_run:
                 await confirm_plan(cluster, made, confirm, verbose)
                 ended = await running.run_plan(cluster, made)

@@ -19,6 +19,7 @@ def salvage(
     only: Annotated[
         str | None, typer.Option("--from", metavar="HOST", help="Take the data of this master, not of the best one.")
     ] = None,
+    etcd: options.Etcd = None,
     host_timeout: options.HostTimeout = "",
     as_json: options.Json = False,
     quiet: options.Quiet = False,
@@ -36,10 +37,12 @@ def salvage(
             raise UsageError(f"the name of the file must end in .db: {to}")
         if to.exists():
             raise UsageError(f"{to} exists already: choose another name")
+        if etcd and not etcd.is_file():
+            raise UsageError(f"--etcd {etcd} is not a file")
         async with opened(inventory, quiet=quiet) as cluster:
             if only:
                 cluster.inventory.host(only)
-            made = await salvaging.salvage(cluster, to, only)
+            made = await salvaging.salvage(cluster, to, only, etcd)
         if as_json:
             from orchestrator.core.report.json_output import salvage_json
 

@@ -64,17 +64,22 @@ async def with_snapshot(
     """The cluster of ``opened``, and a snapshot that can be read on this laptop while the connections are open."""
     from orchestrator.adapters.stores.first_bytes import refuse_missing
     from orchestrator.app.catalog import choose
+    from orchestrator.app.located import database_of, under_its_name
     from orchestrator.app.snapshot_locations import located
-    from orchestrator.core.snapshots.locations import Local, parse_snapshot
+    from orchestrator.core.snapshots.locations import Folder, Local, parse_snapshot
 
     wanted = parse_snapshot(snapshot)
+    place = wanted.place if isinstance(wanted, Folder) else wanted
+    if isinstance(place, Local) and (database := database_of(place)) != place:
+        wanted = database
     if isinstance(wanted, Local):
         refuse_missing(Path(wanted.path))
     async with (
         opening as cluster,
         located(await choose(wanted, cluster), cluster.reporter, cluster) as found,
     ):
-        yield cluster, found
+        with under_its_name(found):
+            yield cluster, found
 
 
 @asynccontextmanager
@@ -96,17 +101,19 @@ def read_alone(snapshot: str, inventory: Path | None, *, quiet: bool) -> Iterato
     be interrupted like reading a local file."""
     from orchestrator.adapters.screen.reporters import make_reporter
     from orchestrator.adapters.stores.first_bytes import refuse_missing
-    from orchestrator.app.located import in_place
+    from orchestrator.app.located import database_of, in_place, under_its_name
     from orchestrator.core.snapshots.locations import Local, OnHost, parse_location
 
     location = parse_location(snapshot)
     inventory = (inventory or Path(HERE)) if isinstance(location, OnHost) else None
     if isinstance(location, Local):
+        location = database_of(location)
         refuse_missing(Path(location.path))
     found = in_place(location)
     with (
         nullcontext(found) if found else _brought(location, inventory, quiet=quiet) as source,
         make_reporter(quiet=quiet) as reporter,
+        under_its_name(source),
     ):
         yield source, reporter
 

@@ -21,6 +21,7 @@ KUBLR = Pair(
 KUBEADM = Pair(
     EtcdEither(),
     ControlPods(),
+    renewal=("kubeadm", "certs", "renew", "all"),
     new_master="a new machine joins by kubeadm. Delete its old Node; then run this on {other} as root, and the command "
     'that it prints on {new}: kubeadm token create --print-join-command --certificate-key "$(kubeadm init phase '
     'upload-certs --upload-certs | tail -n 1)"',

@@ -8,11 +8,11 @@ from collections.abc import Mapping
 from dataclasses import replace
 
 from orchestrator.core import timeouts
-from orchestrator.core.hosts.completion import login_candidates
+from orchestrator.core.hosts.completion import login_candidates, runtime_unit
 from orchestrator.core.hosts.distro import Controllers
 from orchestrator.core.hosts.etcd_tools import parse_tools
 from orchestrator.core.hosts.kubelet import parse_kubelet
-from orchestrator.core.hosts.needs import needs_of, read_needs
+from orchestrator.core.hosts.needs import full_name, needs_of, read_needs
 from orchestrator.core.hosts.network import parse_names, parse_own_addresses, parse_routed_addresses
 from orchestrator.core.hosts.open_parts import parse_open_parts
 from orchestrator.core.hosts.questions import client_values, peer_values
@@ -28,6 +28,7 @@ from orchestrator.core.hosts.view import (
     VolumeView,
 )
 from orchestrator.core.inventory.inventory import Host, Role
+from orchestrator.core.inventory.values import is_host_path
 from orchestrator.core.model.call import Exec, Script
 from orchestrator.core.model.finding import Finding, Severity, block
 from orchestrator.core.runs.markers import parse_attempts, parse_bumps, parse_hold, parse_run
@@ -38,12 +39,13 @@ from orchestrator.formats import NEWER, NewerFormatError, check_format
 FACTS = {
     "lib/host_facts.sh": "bumped_to fib_trie hostname hosts if_inet6 kill_user_processes listens missing_tools names"
     " open_to_state routes selinux_enforces state_disk state_options systemd units units_sha256",
+    "lib/kubelet_facts.sh": "image_disk image_gc_percent",
     "lib/node_facts.sh": "hung_runtimes kubelet_health runtime_units",
     "lib/pod_facts.sh": "live_restore",
     "lib/run_facts.sh": "attempts claim hold silent_s",
     "observe/volume.sh": "data_disk data_entries data_inodes data_kib data_stat data_written database_bytes"
-    " database_unused etcd_version member_links members_on_disk missing_certificates mounts_within owner parent_device"
-    " real_paths refusal sudo_logs tools versions wal_disk",
+    " database_unused etcd_version etcdctl member_links members_on_disk missing_certificates mounts_within owner"
+    " parent_device real_paths refusal sudo_logs tools versions wal_disk",
 }
 
 
@@ -78,6 +80,8 @@ def read_basics(host: Host, facts: Mapping[str, str], clock_offset_s: float) -> 
         runtimes=parse_units(facts.get("runtime_units", "")),
         hung_runtimes=tuple(name for name in _RUNTIMES if name in facts.get("hung_runtimes", "").split()),
         kubelet_health=facts.get("kubelet_health", "").strip(),
+        image_disk=parse_disk(facts.get("image_disk", "")),
+        image_gc_percent=whole_number(facts.get("image_gc_percent", ""), MachineView().image_gc_percent),
     )
     claimed = "claim" in facts and host.role is not Role.WORKER  # runs claim masters: a worker has no say in it
     markers = RunMarkers(
@@ -95,9 +99,16 @@ def look_at_volume(host: Host, view: MasterView) -> Script | None:
     etcd = view.member.config
     lines = [needs_of(view.pods)] if view.pods else []
     lines += [f"login {path}" for path in login_candidates(host, view) if view.api.is_there]
-    needs = {"needs": "\n".join(lines), "hung": " ".join(view.machine.hung_runtimes)}
+    lines += [f"certificate {tls.cert}" for tls in (etcd.server_files if etcd else ())]
+    runtime = runtime_unit(host, view)  # if it is down, what another runtime lacks proves nothing
+    is_down = view.machine.runtimes.get(service(runtime), "active") not in ("active", "not-found")
+    silent = (*view.machine.hung_runtimes, *((runtime,) if is_down else ()))
+    needs = {"needs": "\n".join(lines), "hung": " ".join(silent), "encryption": view.api.encryption}
+    needs["runtime"] = view.kubelet.runtime
     if host.role is Role.API:
-        return Script(file="observe/needs.sh", values={**needs}, timeout_s=timeouts.LOOK_S)
+        return Script(
+            file="observe/needs.sh", values={**needs, "shared": view.api.shared_files}, timeout_s=timeouts.LOOK_S
+        )
     if etcd is None:
         return None
     values: dict[str, str | tuple[str, ...]] = {
@@ -109,9 +120,9 @@ def look_at_volume(host: Host, view: MasterView) -> Script | None:
         "seek": "yes" if etcd.seeks_member else "",
         "wal": etcd.wal_dir,
         "image": etcd.image,
+        "full_image": etcd.image and full_name(etcd.image),
         "program": etcd.program,
         "prefix": view.api.etcd_prefix,
-        "encryption": view.api.encryption,
         "shared": view.api.shared_files,
     }
     return Script(file="observe/volume.sh", values=values, timeout_s=timeouts.LOOK_S)
@@ -147,6 +158,7 @@ def read_volume(view: MasterView, facts: dict[str, str]) -> MasterView:
         installed=facts.get("etcd_version", "").strip(),
         live=parse_live(facts),
         refusal=printable(facts.get("refusal", "")[:300]),
+        etcdctl=path if is_host_path(path := facts.get("etcdctl", "").strip()) else "",
     )
     machine = replace(
         view.machine,
@@ -244,7 +256,9 @@ def parse_disk(text: str) -> Disk | None:
     """Parse the output of `df -P -k` for one folder, or its last line -> a Disk."""
     columns = text.strip().rpartition("\n")[2].split()
     free_kib = whole_number(columns[3], None) if len(columns) > 5 else None
-    return None if free_kib is None else Disk(device=f"{columns[0]} {columns[5]}", free_bytes=free_kib * 1024)
+    if free_kib is None:
+        return None
+    return Disk(f"{columns[0]} {columns[5]}", free_kib * 1024, whole_number(columns[1]) * 1024)
 
 
 def parse_units(text: str) -> dict[str, str]:

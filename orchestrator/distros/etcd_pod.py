@@ -40,7 +40,7 @@ class EtcdPod(WithoutAgent):
         return files_of(view.pods, Part.ETCD)
 
     def files(self, host: Host, view: MasterView) -> tuple[str, ...]:
-        return host_files.of_member(view)
+        return (*host_files.of_member(view), *view.named)
 
     def start(self, host: Host, view: MasterView) -> Exec:
         return common.start(common.service(host.units.kubelet))

@@ -11,7 +11,6 @@ import json
 import posixpath
 from collections.abc import Mapping
 from dataclasses import asdict, replace
-from typing import Any
 
 from orchestrator.core.hosts.etcd_config import EtcdConfig
 from orchestrator.core.hosts.view import MasterView, MemberView
@@ -20,21 +19,20 @@ from orchestrator.core.model.call import Exec
 from orchestrator.core.model.header import Values
 from orchestrator.distros import common, host_files
 from orchestrator.distros.command import DockerRun, assigned, docker_run, on_host, shell_words
-from orchestrator.distros.host_yaml import read_documents
 from orchestrator.distros.settings import (
     SettingsError,
     certificates_in,
+    data_directory,
     environment_settings,
     etcd_config,
     flag_settings,
     flags,
-    required,
+    read_configuration,
 )
 from orchestrator.distros.unit import Service, read_service
 from orchestrator.distros.without_agent import WithoutAgent
 
 _REMEDY = "make ExecStart start etcd itself, with arguments, environment or --config-file; or set `units.etcd`"
-_SECURITY = {"client-transport-security": "", "peer-transport-security": "peer-"}
 _DEFAULTS = {
     "name": "default",
     "initial-advertise-peer-urls": "http://localhost:2380",
@@ -97,7 +95,7 @@ def _member(host: Host, service: Service, facts: Mapping[str, str], unit: str) -
             return on_host(path, container.volumes) or path
         return path and posixpath.join(service.folder, path)
 
-    inside = posixpath.join(service.folder, required(settings, "data-dir", where))
+    inside = data_directory(settings, service.folder)
     if container and not host.paths.data and not on_host(inside, container.volumes):
         raise SettingsError(f"{unit}: etcd's --data-dir={inside} is in no volume of its container; set `paths.data`")
     data = host.paths.data or there(inside)
@@ -153,20 +151,4 @@ def _settings(
         return {name: value for name, value in from_environment.items() if value} | words, unit
     if facts.get("config_path", "").strip() != config:
         raise SettingsError(f"{unit}: etcd's configuration file {config} cannot be read")
-    return _configuration(facts.get("config", ""), config), config
-
-
-def _configuration(text: str, path: str) -> dict[str, str]:
-    """Parse etcd's configuration file. Its keys are the names of the flags; only certificates are in sections."""
-    try:
-        document: Any = next(read_documents(text), None)
-    except ValueError as error:
-        raise SettingsError(f"{path} is not YAML: {error}") from error
-    if not isinstance(document, dict):
-        raise SettingsError(f"{path} is not an etcd configuration: expected a mapping")
-    settings = {str(key): str(value) for key, value in document.items() if not isinstance(value, dict | list | None)}
-    for section, prefix in _SECURITY.items():
-        inside = document.get(section)
-        for key, value in inside.items() if isinstance(inside, dict) else ():
-            settings[f"{prefix}{key}"] = "" if value is None else str(value)
-    return settings
+    return read_configuration(facts.get("config", ""), config), config

@@ -43,9 +43,8 @@ def of_kubelet(host: Host, unit: str) -> tuple[str, ...]:
 def of_member(view: MasterView) -> tuple[str, ...]:
     """The certificates and keys of the member."""
     etcd = view.member.config
-    return (
-        tuple(path for tls in (etcd.peer_tls, etcd.client_tls) for path in (tls.ca, tls.cert, tls.key)) if etcd else ()
-    )
+    all_tls = (etcd.peer_tls, etcd.client_tls, *etcd.server_files) if etcd else ()
+    return tuple(path for tls in all_tls for path in (tls.ca, tls.cert, tls.key))
 
 
 def named_by(words: Words) -> tuple[str, ...]:

@@ -15,27 +15,31 @@ from orchestrator.core.hosts.view import ApiServer, MasterView, MemberView
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.distros.common import fault, with_port
 from orchestrator.distros.pod import Container, ManifestError, Pod, parse_pod
-from orchestrator.distros.settings import READ, api_server, certificates_in, etcd_config, required
-from orchestrator.distros.static_pods import manifests
+from orchestrator.distros.settings import READ, api_server, certificates_in, data_directory, etcd_config
+from orchestrator.distros.static_pods import configurations, manifests
 
 
 def read_member(host: Host, view: MasterView, facts: Mapping[str, str], *, volume: str | None = "data") -> MasterView:
     """The view with the member that a static pod runs. What cannot be read is among the view's faults. ``volume`` is as
     for ``parse_manifest``."""
+    if any(fault.name == "etcd-ambiguous" for fault in view.faults):
+        return view
     found = next((pod for pod in view.pods if pod.part is Part.ETCD), None)
     if found is None:
         what = f"no file in {host.paths.manifests} runs etcd"
         return replace(view, faults=(*view.faults, fault(host, what)))
-    text, paths = manifests(facts)[found.path], host.paths
+    text, paths, files = manifests(facts)[found.path], host.paths, configurations(facts)
     try:
-        config = parse_manifest(text, path=found.path, certificates=paths.certificates, data=paths.data, volume=volume)
+        config = parse_manifest(
+            text, path=found.path, certificates=paths.certificates, data=paths.data, volume=volume, files=files
+        )
     except ManifestError as error:
         remedy = "correct the file, or set `paths.data` for this host in the inventory"
         return replace(view, faults=(*view.faults, fault(host, str(error), remedy)))
     # A plan names the files that it moves: it is valid only while these are the same.
-    bound = [text, sorted((pod.file, pod.part) for pod in view.pods if pod.part)]
+    bound = [text, sorted((pod.file, pod.part) for pod in view.pods if pod.part), *sorted(files.items())]
     sha256 = hashlib.sha256(json.dumps(bound).encode()).hexdigest()
-    return replace(view, member=MemberView(config=config, manifest_sha256=sha256))
+    return replace(view, named=(*view.named, *files), member=MemberView(config=config, manifest_sha256=sha256))
 
 
 def parse_manifest(
@@ -45,16 +49,17 @@ def parse_manifest(
     certificates: str | None = None,
     data: str | None = None,
     volume: str | None = "data",
+    files: Mapping[str, str] | None = None,
 ) -> EtcdConfig:
     """Parse the etcd pod's manifest -> its configuration, with paths of the host.
 
     ``path`` is the manifest's, for messages. ``certificates`` and ``data`` are the inventory's own values; they
     override the paths of the manifest. ``volume`` is the name of the data volume; without a name the data volume is
-    the folder that --data-dir maps to. Raises ManifestError.
+    the folder that --data-dir maps to. ``files`` has configuration files by path. Raises ManifestError.
     """
     pod = parse_pod(text, path)
     container = pod.container(Part.ETCD, path)
-    settings = _settings(container, path)
+    settings = _settings(container, files or {}, path)
     root, member_path = _data(pod, container, settings, path, volume) if data is None else (data, f"{data}/member")
     config = etcd_config(
         settings,
@@ -78,16 +83,16 @@ def _data(
         raise ManifestError(f"{path}: no volume named `{volume}` with a `hostPath.path` in `spec.volumes`")
     if volume and "data-dir" not in settings:  # a script may choose the folder when the pod starts
         return pod.volumes[volume], f"{pod.volumes[volume]}/member"
-    inside = required(settings, "data-dir", path)
+    inside = data_directory(settings, container.working_directory)
     found = container.mounted(inside)
     if not found:
         raise ManifestError(f"{path}: etcd's --data-dir={inside} is in no volume with a `hostPath`; set `paths.data`")
     return pod.volumes[volume] if volume else found, f"{found}/member"
 
 
-def _settings(container: Container, path: str) -> dict[str, str]:
+def _settings(container: Container, files: Mapping[str, str], path: str) -> dict[str, str]:
     """Return etcd's settings. Raises ManifestError if one that is needed is only known when the pod starts."""
-    settings = container.settings
+    settings = container.effective_settings(files, path)
     for name in READ:
         if re.search(r"\$[\w({]", settings.get(name, "")):
             why = "set by `valueFrom` or by a script: write the value itself there"

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from contextlib import suppress
 
+from orchestrator.core.hosts.encryption import parse_rules
 from orchestrator.core.hosts.http import parse_http
 from orchestrator.core.hosts.sockets import parse_address
 from orchestrator.core.hosts.trust import Trust, parse_certificates
@@ -11,20 +12,22 @@ from orchestrator.core.hosts.view import LiveMember, member_key
 from orchestrator.etcd.contents import read_uid
 from orchestrator.etcd.members import (
     AnswerError,
+    Status,
     parse_hash_kv,
     parse_health,
     parse_members,
     parse_range,
+    parse_status,
     parse_versions,
 )
 from orchestrator.etcd.objects import ObjectError
 
 FACTS = {
-    "observe/volume.sh": "api_leases certificates_shown client_connections client_health encryption_keys kube_system"
-    " peer_hashkv peer_members peer_version shared_files",
+    "lib/encryption_facts.sh": "encryption_keys encryption_rules",
+    "observe/needs.sh": "shared_files",
+    "observe/volume.sh": "api_leases certificates_shown client_alarms client_connections client_health client_revision"
+    " client_status kube_system peer_hashkv peer_members peer_version shared_files",
 }
-
-
 _NEEDS_USER = ("user name is empty", "permission denied", "CommonName of client sending a request against gateway")
 """etcd's words if authentication is enabled (etcd 3.5, api/v3rpc/rpctypes/error.go, server/embed/serve.go)."""
 
@@ -49,13 +52,42 @@ def parse_live(facts: dict[str, str]) -> LiveMember | None:
             api_servers=_last_parts(parse_http(facts.get("api_leases", "")).body),
             wants_user=any(words in facts.get("kube_system", "") for words in _NEEDS_USER),
             clients=tuple(filter(None, map(parse_address, facts.get("client_connections", "").split()))),
+            alarms=_alarms(facts),
+            used_bytes=status.used_bytes if (status := _status(facts)) else 0,
         )
     except AnswerError:
         return None
 
 
+def _status(facts: dict[str, str]) -> Status | None:
+    with suppress(AnswerError):
+        return parse_status(parse_http(facts.get("client_status", "")).body)
+    return None
+
+
+def _alarms(facts: dict[str, str]) -> tuple[str, ...] | None:
+    """Read the active alarms from the status, or else from `/health`, which names one from etcd 3.5 on."""
+    if status := _status(facts):
+        return _alarms_in(" ".join(status.errors))
+    if "client_alarms" not in facts:
+        return ()
+    with suppress(AnswerError):
+        health = parse_health(parse_http(facts["client_alarms"]).body)
+        if health.healthy or health.reason:
+            return _alarms_in(health.reason)
+    return None
+
+
+def _alarms_in(text: str) -> tuple[str, ...]:
+    return tuple(alarm for alarm in ("CORRUPT", "NOSPACE") if alarm in text)
+
+
 def _revision(facts: dict[str, str]) -> int:
     """Read the revision from whichever answer has it; 0 if none has."""
+    with suppress(ValueError, OverflowError):
+        return max(0, int(float(facts.get("client_revision", "").partition(" ")[2])))
+    if status := _status(facts):
+        return status.revision
     with suppress(AnswerError):
         return parse_range(parse_http(facts.get("kube_system", "")).body).revision
     with suppress(AnswerError):
@@ -87,6 +119,7 @@ def parse_trust(facts: dict[str, str]) -> Trust:
         certificates=parse_certificates(facts.get("certificates_shown", ""), 2),  # peer, client
         files={path: sha256 for sha256, path in sums},
         encryption_keys=_encryption_keys(facts["encryption_keys"]) if "encryption_keys" in facts else None,
+        encryption=parse_rules(facts.get("encryption_rules", "")),
     )
 
 

@@ -131,6 +131,7 @@ class Pair:
     new_master: str
     default_units: Mapping[str, str] = field(default_factory=lambda: MappingProxyType({}))
     restart_ends_pods: bool = False
+    renewal: tuple[str, ...] = ()
 
     @property
     def aided(self) -> bool:
@@ -160,7 +161,7 @@ class Pair:
         if host.role is Role.WORKER:
             return replace(view, restart_ends_pods=self.restart_ends_pods)
         pods, findings = read_pods(host, facts)
-        view = replace(view, pods=pods, faults=findings)
+        view = replace(view, pods=pods, faults=findings, renewal=self.renewal if pods else ())
         view = self.control.read(host, view, facts)
         return self.etcd.read(host, view, facts) if host.role in MEMBER_ROLES else view
 

@@ -27,7 +27,14 @@ from orchestrator.distros.command import (
     variables_of,
 )
 from orchestrator.distros.host_yaml import read_documents
-from orchestrator.distros.settings import SettingsError, Words, environment_settings, flag_settings, flags
+from orchestrator.distros.settings import (
+    SettingsError,
+    Words,
+    environment_settings,
+    flag_settings,
+    flags,
+    read_configuration,
+)
 
 ManifestError = SettingsError
 
@@ -62,6 +69,7 @@ class Container:
     volumes: Mapping[str, str]
     context: Mapping[str, Any]
     ports: frozenset[int]
+    working_directory: str = "/"
 
     @property
     def flags(self) -> Words:
@@ -80,6 +88,20 @@ class Container:
         """Etcd's settings: its variables, those of its script, and its flags; the later ones win."""
         variables = (*self.environment.items(), *assigned(script_of(self.words)))
         return environment_settings(variables) | flag_settings(self.flags)
+
+    @property
+    def config_file(self) -> str:
+        """The host's path of etcd's configuration file; empty without one."""
+        inside = self.settings.get("config-file", "")
+        return inside and self.on_host(posixpath.join(self.working_directory, inside))
+
+    def effective_settings(self, files: Mapping[str, str], path: str) -> dict[str, str]:
+        """Return etcd's settings. With a configuration file, etcd ignores all others. Raises ManifestError."""
+        if not self.config_file:
+            return self.settings
+        if self.config_file not in files:
+            raise ManifestError(f"{path}: etcd's configuration file {self.config_file} cannot be read")
+        return read_configuration(files[self.config_file], self.config_file)
 
     @property
     def part(self) -> Part | None:
@@ -187,6 +209,7 @@ def _container(
         words=tuple(_expanded(word, variables, expansions) for word in words),
         environment=variables,
         volumes=mounts,
+        working_directory=_text(entry.get("workingDir")) or "/",
         context=ChainMap(_mapping(entry.get("securityContext")), _mapping(spec.get("securityContext"))),
         ports=frozenset(_ports(entry, on_host=spec.get("hostNetwork") is True)),
     )

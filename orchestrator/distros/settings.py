@@ -11,12 +11,14 @@ import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from itertools import zip_longest
 from types import MappingProxyType
+from typing import Any
 from urllib.parse import urlsplit
 
 from orchestrator.core.hosts.etcd_config import NO_QUOTA_BYTES, QUOTA_BYTES, EtcdConfig, Tls
-from orchestrator.core.hosts.network import is_address
+from orchestrator.core.hosts.network import is_address, ports_in
 from orchestrator.core.hosts.view import ApiServer
 from orchestrator.core.text import whole_number
+from orchestrator.distros.host_yaml import read_documents
 
 _SHARED = (
     *("listen-peer-urls", "advertise-client-urls", "peer-client-cert-auth", "peer-cert-allowed-cn"),
@@ -25,10 +27,11 @@ _SHARED = (
 )
 """Settings that a member keeps, whoever starts it: its addresses, whom it trusts, how long it waits, and its limits."""
 
+_KEY_FILES = ("cert", "key", "client-cert", "client-key")
 READ = (
     *("name", "data-dir", "wal-dir", "initial-advertise-peer-urls", "initial-cluster", "initial-cluster-token"),
     *("listen-client-urls", "listen-client-http-urls"),
-    *(f"{prefix}{name}-file" for prefix in ("", "peer-") for name in ("trusted-ca", "cert", "key")),
+    *(f"{prefix}{name}-file" for prefix in ("", "peer-") for name in ("trusted-ca", *_KEY_FILES)),
     *_SHARED,
 )
 """All settings of etcd that a restore uses."""
@@ -87,19 +90,22 @@ def etcd_config(
     """Make a member's configuration; ``certificate`` and ``on_host`` map its paths to paths on the host.
     ``path`` is the file that has the settings, for messages; ``data`` is the data volume. Raises SettingsError."""
     http_urls = settings.get("listen-client-http-urls", "")  # with it, the client port speaks gRPC only
-    name, peer_url = required(settings, "name", path), _peer_url(settings, path)
+    name, (peer_url, *other_peer_urls) = required(settings, "name", path), _peer_urls(settings, path)
+    alone = ",".join(f"{name}={url}" for url in (peer_url, *other_peer_urls))
+    apart = [prefix for prefix in ("", "peer-") if settings.get(f"{prefix}client-cert-file")]
+    peer_files = [f"peer-{file}-file" for file in _KEY_FILES] if "peer-" in apart else []
     client_url = required(settings, "advertise-client-urls", path).split(",")[0]
     http_url = _http_url(http_urls, client_url)
     return EtcdConfig(
         member=name,
         peer_url=peer_url,
         client_url=client_url,
-        initial_cluster=_initial_cluster(settings.get("initial-cluster") or f"{name}={peer_url}", path),
+        initial_cluster=_initial_cluster(settings.get("initial-cluster") or alone, path),
         token=settings.get("initial-cluster-token") or "etcd-cluster",
         data=data,
         member_path=member_path,
-        peer_tls=_tls(settings, "peer-", certificate),
-        client_tls=_tls(settings, "", certificate),
+        peer_tls=_tls(settings, "peer-", certificate, as_client="peer-" in apart),
+        client_tls=_tls(settings, "", certificate, as_client="" in apart),
         address=_listen_address(settings.get("listen-peer-urls", ""), peer_url),
         client_address=_listen_address(http_urls or settings.get("listen-client-urls", ""), http_url or client_url),
         http_url=http_url,
@@ -110,7 +116,13 @@ def etcd_config(
         quota_bytes=_quota(settings.get("quota-backend-bytes", "")),
         forces_new_cluster=_is_true(settings.get("force-new-cluster", "")),
         checks_peers=_checks_peers(settings),
-        join_flags=tuple(f"--{name}={settings[name]}" for name in _SHARED if settings.get(name)),
+        join_flags=(
+            *(f"--{name}={settings[name]}" for name in _SHARED if settings.get(name)),
+            *(f"--{name}={certificate(settings.get(name, ''))}" for name in peer_files),
+        ),
+        other_peer_urls=tuple(other_peer_urls),
+        client_ports=client_ports(settings),
+        server_files=tuple(_tls(settings, prefix, certificate, as_client=False) for prefix in apart),
     )
 
 
@@ -137,6 +149,7 @@ def api_server(words: Words, on_host: Callable[[str], str] = str) -> ApiServer:
         etcd_prefix="/" + dict(words).get("etcd-prefix", "/registry").strip("/"),
         etcd_servers=listed("etcd-servers"),
         etcd_overrides=listed("etcd-servers-overrides"),
+        api_flags=tuple(f"--{name}={value}" for name, value in words if name in ("runtime-config", "feature-gates")),
     )
 
 
@@ -160,13 +173,39 @@ def certificates_in(folder: str | None, on_host: Callable[[str], str] = str) -> 
 _PEER_URL = re.compile(r"https?://([\w.-]+|\[[0-9a-fA-F:.]+\])(:[0-9]{1,5})?/?", re.ASCII)
 
 
-def _peer_url(settings: Mapping[str, str], path: str) -> str:
-    url = required(settings, "initial-advertise-peer-urls", path)
-    if "," in url:
-        raise SettingsError(f"{path}: a member with several peer URLs is not supported: {url}")
-    if not _PEER_URL.fullmatch(url):
-        raise SettingsError(f"{path}: {url!r} is not the URL of a peer")
-    return url
+def _peer_urls(settings: Mapping[str, str], path: str) -> list[str]:
+    """Return the member's peer URLs, sorted as etcd sorts them (client/pkg/types/urls.go)."""
+    urls = sorted(url.strip() for url in required(settings, "initial-advertise-peer-urls", path).split(","))
+    for url in urls:
+        if not _PEER_URL.fullmatch(url):
+            raise SettingsError(f"{path}: {url!r} is not the URL of a peer")
+    return urls
+
+
+def client_ports(settings: Mapping[str, str]) -> frozenset[int]:
+    """Return the ports at which etcd serves clients."""
+    return ports_in(",".join(settings.get(f"{kind}-client-urls", "") for kind in ("listen", "advertise")))
+
+
+def data_directory(settings: Mapping[str, str], working_directory: str) -> str:
+    """Return etcd's data directory. The default is NAME.etcd in the working directory (server/etcdmain/etcd.go)."""
+    return posixpath.join(working_directory, settings.get("data-dir") or f"{settings.get('name') or 'default'}.etcd")
+
+
+def read_configuration(text: str, path: str) -> dict[str, str]:
+    """Parse etcd's configuration file. Its keys are the names of the flags; only certificates are in sections."""
+    try:
+        document: Any = next(read_documents(text), None)
+    except ValueError as error:
+        raise SettingsError(f"{path} is not YAML: {error}") from error
+    if not isinstance(document, dict):
+        raise SettingsError(f"{path} is not an etcd configuration: expected a mapping")
+    settings = {str(key): str(value) for key, value in document.items() if not isinstance(value, dict | list | None)}
+    for section, prefix in (("client-transport-security", ""), ("peer-transport-security", "peer-")):
+        inside = document.get(section)
+        for key, value in inside.items() if isinstance(inside, dict) else ():
+            settings[f"{prefix}{key}"] = "" if value is None else str(value)
+    return settings
 
 
 def _is_true(text: str) -> bool:
@@ -186,8 +225,8 @@ def _quota(text: str) -> int:
     return NO_QUOTA_BYTES if text.startswith("-") else whole_number(text) or QUOTA_BYTES
 
 
-def _tls(settings: Mapping[str, str], prefix: str, certificate: Callable[[str], str]) -> Tls:
-    names = ("trusted-ca", "cert", "key")
+def _tls(settings: Mapping[str, str], prefix: str, certificate: Callable[[str], str], *, as_client: bool) -> Tls:
+    names = ("trusted-ca", "client-cert", "client-key") if as_client else ("trusted-ca", "cert", "key")
     return Tls(*(certificate(settings.get(f"{prefix}{name}-file", "")) for name in names))
 
 
@@ -201,9 +240,9 @@ def _initial_cluster(text: str, path: str) -> dict[str, str]:
     members: dict[str, str] = {}
     for entry in filter(None, map(str.strip, text.split(","))):  # etcd skips empty ones, too
         name, equals, url = entry.partition("=")
-        if not equals or name in members:
+        if not equals:
             raise SettingsError(f"{path}: the initial cluster is not NAME=URL,...: {text}")
-        members[name] = url
+        members[name] = ",".join(sorted((*members[name].split(","), url))) if name in members else url
     return members
 
 

@@ -9,15 +9,19 @@ from __future__ import annotations
 import posixpath
 import shlex
 from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
 from itertools import islice
 
 from orchestrator.core.hosts.static_pods import Part, StaticPod
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.finding import Finding, block, warn
+from orchestrator.core.text import printable
+from orchestrator.distros.etcd_choice import choose_etcd
 from orchestrator.distros.host_files import READ
 from orchestrator.distros.pod import Container, ManifestError, Pod, parse_pod
+from orchestrator.distros.settings import client_ports, data_directory
 
-FACTS = {"lib/pod_facts.sh": "static_pod_* unread_pods"}
+FACTS = {"lib/kubelet_facts.sh": "kubelet_pod_path", "lib/pod_facts.sh": "pod_config_* static_pod_* unread_pods"}
 _FILES_MAX, _CHARACTERS_MAX = 100, 100_000
 """What that script prints at most. A host may not keep to it."""
 _FLAGS_MAX = 500
@@ -30,6 +34,12 @@ def manifests(facts: Mapping[str, str]) -> dict[str, str]:
     return {path: text for path, _, text in islice(texts, _FILES_MAX) if len(text) <= _CHARACTERS_MAX}
 
 
+def configurations(facts: Mapping[str, str]) -> dict[str, str]:
+    """Return the text of each file that may be the configuration of an etcd pod, by its path."""
+    texts = (text.partition("\n") for name, text in facts.items() if name.startswith("pod_config_"))
+    return {path: text for path, _, text in islice(texts, _FILES_MAX) if len(text) <= _CHARACTERS_MAX}
+
+
 def read_pods(host: Host, facts: Mapping[str, str]) -> tuple[tuple[StaticPod, ...], tuple[Finding, ...]]:
     """The static pods of a host, and what is wrong with them. A file that an open run has moved away counts if no
     file in kubelet's folder runs the same part."""
@@ -37,9 +47,14 @@ def read_pods(host: Host, facts: Mapping[str, str]) -> tuple[tuple[StaticPod, ..
     pods, findings = [], [_too_many(host, path) for path in unread]
     for path, text in manifests(facts).items():
         try:
-            pods.append(_static_pod(path, parse_pod(text, path)))
+            pods.append(_static_pod(path, parse_pod(text, path), configurations(facts)))
         except ManifestError as error:
             findings.append(_ignored(host, str(error)))
+    pods, about_etcd = choose_etcd(host, pods)
+    findings += about_etcd
+    kubelet_path = facts.get("kubelet_pod_path")
+    if kubelet_path is not None and (kubelet_path.strip() or any(pod.part for pod in pods)):
+        findings.append(_other_directory(host, kubelet_path.strip()))
     here = [pod for pod in pods if posixpath.dirname(pod.path) == host.paths.manifests.rstrip("/")]
     parts = {pod.part for pod in here}
     away = {pod.file: pod for pod in pods if pod not in here and pod.part and pod.part not in parts}
@@ -47,12 +62,18 @@ def read_pods(host: Host, facts: Mapping[str, str]) -> tuple[tuple[StaticPod, ..
     return found, (*findings, *_twice(host, found), *_in_the_way(host, found))
 
 
-def _static_pod(path: str, pod: Pod) -> StaticPod:
+def _static_pod(path: str, pod: Pod, files: Mapping[str, str]) -> StaticPod:
     """Raises ManifestError."""
     own = [container for container in pod.containers if container.part] or list(pod.containers)
     if own and len(own[0].flags) > _FLAGS_MAX:
         raise ManifestError(f"{path} has more than {_FLAGS_MAX} flags")
+    settings: dict[str, str] = {}
+    if pod.part is Part.ETCD:
+        with suppress(ManifestError):  # `read_member` reports it
+            settings = own[0].effective_settings(files, path)
     return StaticPod(
+        client_ports=client_ports(settings),
+        data=own[0].on_host(data_directory(settings, own[0].working_directory)) if settings else "",
         path=path,
         part=pod.part,
         name=pod.name,
@@ -107,6 +128,14 @@ def _in_the_way(host: Host, pods: Sequence[StaticPod]) -> Iterator[Finding]:
                 f"the run does not stop it; for the time of the restore: mv -n {shlex.quote(pod.path)} {_away(host)}",
                 can_override=True,
             )
+
+
+def _other_directory(host: Host, path: str) -> Finding:
+    if not path:
+        what = f"kubelet has no staticPodPath, so it does not run the files in {host.paths.manifests}"
+        return block("static-pod-path", host.name, what, "set it in kubelet's configuration, or move the files away")
+    what = f"kubelet runs the static pods in {printable(path)}, not those in {host.paths.manifests}"
+    return block("static-pod-path", host.name, what, f"set `paths.manifests: {printable(path)}` in the inventory")
 
 
 def _too_many(host: Host, path: str) -> Finding:

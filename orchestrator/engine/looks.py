@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
+from orchestrator.core.model.call import Script
 from orchestrator.core.model.outcome import Answer, Output, Verdict
 from orchestrator.core.model.plan import Look, Plan, Probe
+from orchestrator.core.proof.agreement import read_answers
 from orchestrator.core.proof.judges import judge
 from orchestrator.core.timeouts import ASKED_WITHIN_S
 from orchestrator.engine.stop import Stop
@@ -27,7 +29,27 @@ class Looks:
 
     async def look(self, probe: Probe) -> Verdict:
         """Run every look of the probe at once, and judge the answers."""
-        return judge(probe, await asyncio.gather(*(self._ask(look) for look in probe.looks)))
+        outputs = await asyncio.gather(*(self._ask(look) for look in probe.looks))
+        verdict = judge(probe, outputs, hashed=not probe.in_turn)
+        return await self._hash_in_turn(probe) if probe.in_turn and verdict.answer is Answer.YES else verdict
+
+    async def _hash_in_turn(self, probe: Probe) -> Verdict:
+        """Hash one member at a time, at the first one's newest revision. The others keep a quorum for writes."""
+        outputs: list[Output] = []
+        revision = 0
+        for look in probe.looks:
+            assert isinstance(look.call, Script)
+            call = look.call.model_copy(update={"values": {**look.call.values, "hash_at": str(revision)}})
+            outputs.append(await self.remotes[look.host].look(self.plan.command(call)))
+            revision = revision or next((answer.revision for answer in read_answers(outputs[-1].text).hashes), 0)
+        verdict = judge(probe, outputs)
+        hashes = {
+            (answer.revision, answer.compacted_revision, answer.hash_kv)
+            for output in outputs
+            for answer in read_answers(output.text).hashes
+        }
+        differ = len({hashed[:2] for hashed in hashes}) < len(hashes)  # waiting does not change the past
+        return replace(verdict, answer=Answer.WRONG) if differ and verdict.answer is Answer.NO else verdict
 
     def keep(self, look: Look | None, answer: Output | None) -> None:
         """Keep an answer that came with the end of a step."""

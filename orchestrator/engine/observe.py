@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import math
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
@@ -138,7 +139,7 @@ def _offset(facts: dict[str, str], before: float, after: float) -> float:
         most = float(facts["clock_first"]) - before
         least = float(facts["clock_last"]) - after
     except (KeyError, ValueError):
-        return 0.0
+        return math.nan
     return max(least, 0.0) + min(most, 0.0)
 
 

@@ -95,15 +95,15 @@ class Pages:
 class Database:
     """The buckets of a bbolt file. ``buffer`` may be longer than the pages in use, never shorter."""
 
-    def __init__(self, buffer: memoryview) -> None:
-        """Read the meta page and the root.
+    def __init__(self, buffer: memoryview, skipped: list[str] | None = None) -> None:
+        """Read the meta page and the root. With ``skipped``, damaged pages below it are listed there and left out.
 
         Raises ``NoMetaError``, or ``CorruptError`` if the file is cut or damaged.
         """
         self.meta = read_meta(buffer)
         if len(buffer) < self.meta.size_bytes:
             raise CorruptError(f"{self.meta.size_bytes} bytes are in use, but the file has {len(buffer)}")
-        self.buffer = buffer
+        self.buffer, self._skipped = buffer, skipped
         self._pages = Pages(buffer, self.meta.page_size, self.meta.pages)
         self.buckets = {bucket.name: bucket for bucket in self._top_level()}
         if len(self.buckets) > _BUCKETS_MAX:
@@ -145,12 +145,19 @@ class Database:
         pending = [(bucket.root, 0)]
         while pending:
             page_id, depth = pending.pop()
-            page = self._pages.enter(page_id, entered)
-            if page.flags & _LEAF_PAGE:
-                yield page
+            try:
+                page = self._pages.enter(page_id, entered)
+                if not page.flags & _LEAF_PAGE:
+                    pending += [(child, depth + 1) for _, _, child in branch_places(page, depth)][::-1]
+                    continue
+                if self._skipped is not None:
+                    leaf_places(page)
+            except CorruptError as error:
+                if self._skipped is None or not bucket.name:
+                    raise
+                self._skipped.append(str(error))
             else:
-                below = depth + 1
-                pending += [(child, below) for _, _, child in branch_places(page, depth)][::-1]
+                yield page
 
 
 def top_level_buckets(page: Page) -> Iterator[Bucket]:

@@ -106,7 +106,20 @@ class Contents(Frozen):
             "newest_renewal_utc": self.newest_renewal_utc,
             "api_servers": self.master_leases,
             "nodes": self.nodes,
+            "stored_with": self.stored_with,
         }
+
+    @property
+    def stored_with(self) -> dict[str, tuple[str, ...]]:
+        """By resource, `PROVIDER NAME` of the keys that encrypt its objects, and `identity` if some are plain."""
+        plain: Counter[str] = Counter()
+        for row in self.objects:
+            plain[row.resource] += row.objects
+        keys: dict[str, list[str]] = {resource: [] for resource in plain}
+        for use in self.encryption:
+            plain[use.resource] -= use.objects
+            keys.setdefault(use.resource, []).append(f"{use.provider} {use.key}".strip())
+        return {resource: (*names, *(("identity",) if plain[resource] > 0 else ())) for resource, names in keys.items()}
 
     @property
     def secret_keys(self) -> tuple[str, ...]:

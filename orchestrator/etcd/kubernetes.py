@@ -30,6 +30,9 @@ NODE_LEASES = "/registry/leases/kube-node-lease/"  # + node name
 
 _CONTROL_PLANE = ("node-role.kubernetes.io/control-plane", "node-role.kubernetes.io/master")
 """Labels of Nodes with an API server; the second one until Kubernetes 1.23."""
+_CLUSTER_API = ("cluster.x-k8s.io/cluster-namespace", "cluster.x-k8s.io/cluster-name")
+"""Annotations that Cluster API's Machine controller puts on a Node."""
+_ANNOTATIONS, _KEY, _VALUE = Field(12, "annotations"), Field(1, "key"), Field(2, "value")
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _TYPE_META, _API_VERSION, _KIND = Field(1, ""), Field(1, "apiVersion"), Field(2, "kind")  # of runtime.Unknown
 _LABELS, _HOLDER, _RENEW_TIME = Field(11, "labels"), Field(1, "holderIdentity"), Field(4, "renewTime")
@@ -50,13 +53,15 @@ class Lease:
 class Node:
     """A v1 Node; ``ready`` is its Ready condition: "True", "False", "Unknown", or "" if it has none.
 
-    ``address`` is its first internal address, empty if it has none.
+    ``address`` is its first internal address, empty if it has none. ``managed_by`` is `NAMESPACE/NAME` of the Cluster
+    API cluster that owns it.
     """
 
     name: str
     ready: str
     address: str = ""
     is_control_plane: bool = False
+    managed_by: str = ""
 
 
 def read_lease(value: bytes) -> Lease:
@@ -79,7 +84,15 @@ def read_node(value: bytes) -> Node:
         ready=_first(status, _CONDITIONS, "Ready", _CONDITION),
         address=_first(status, _ADDRESSES, "InternalIP", _ADDRESS),
         is_control_plane=any(label in _CONTROL_PLANE for label in names(part(node, METADATA), _LABELS)),
+        managed_by="/".join(filter(None, (_annotation(node, key) for key in _CLUSTER_API))),
     )
+
+
+def _annotation(whole: Part, key: str) -> str:
+    metadata = part(whole, METADATA)
+    if isinstance(metadata, dict):
+        return text(metadata, _ANNOTATIONS, Field(0, key))
+    return next((text(entry, _VALUE) for entry in parts(metadata, _ANNOTATIONS) if text(entry, _KEY) == key), "")
 
 
 def _open(value: bytes, api_version: str, kind: str) -> Part:

@@ -100,6 +100,7 @@ class Status(_Answer):
     revision: int = Field(0, validation_alias=AliasPath("header", "revision"))
     version: str
     size_bytes: int = Field(0, validation_alias="dbSize")
+    used_bytes: int = Field(0, validation_alias="dbSizeInUse")
     leader: HexId | None = None
     errors: Many[str] = ()
 

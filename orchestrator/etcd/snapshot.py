@@ -102,6 +102,9 @@ class SnapshotFacts(_Model):
     secret_keys: tuple[str, ...] = ()  # `PROVIDER NAME` of each key that encrypts Secrets at rest
     api_servers: tuple[str, ...] = ()  # addresses of the API servers that used the cluster
     nodes: tuple[str, ...] = ()  # names of the Kubernetes Nodes
+    auth_enabled: bool = False
+    stored_with: dict[str, tuple[str, ...]] = {}  # by resource: the keys of its objects; `identity` for plain ones
+    managed_by: tuple[str, ...] = ()  # `NAMESPACE/NAME` of the Cluster API clusters that own its Nodes
 
 
 def body_bytes(size_bytes: int) -> int:
@@ -228,6 +231,7 @@ def _facts(database: bbolt.Database, keys: keyspace.Keyspace) -> SnapshotFacts:
         term=_number(meta.get(b"term")),
         consistent_index=_number(meta.get(b"consistent_index")),
         alarms=tuple(_alarms(database)),
+        auth_enabled=_values(database, b"auth").get(b"authEnabled") == b"\1",
     )
 
 

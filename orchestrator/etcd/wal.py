@@ -14,6 +14,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
+from itertools import chain
 
 from crc32c import crc32c
 
@@ -22,6 +23,8 @@ from orchestrator.etcd.wire import WireError, integer, nested
 _FRAME_BYTES = 8
 _RECORD_BYTES_MAX = 32 << 20
 """A greater length is that of a torn frame: etcd takes requests of 1.5 MiB, and advises against more than 10."""
+_TORN_BYTES_MAX = 4096
+"""A disk may have written the page after a torn one."""
 _METADATA, _ENTRY, _STATE, _CRC = 1, 2, 3, 4
 _NAME = re.compile(r"[0-9a-f]{16}-([0-9a-f]{16})\.wal")
 
@@ -35,7 +38,8 @@ class LogEnd:
     """``term`` and ``index`` are of the newest entry, ``committed`` is the newest index that the log calls committed.
 
     ``cluster_id`` distinguishes histories. ``offset`` is where the next record goes, ``crc`` the checksum of all before
-    it, ``state_term`` and ``vote`` the member's last state.
+    it, ``state_term`` and ``vote`` the member's last state. ``is_damaged`` says that records follow one that cannot be
+    read; a torn last record does not count.
     """
 
     term: int = 0
@@ -46,6 +50,7 @@ class LogEnd:
     crc: int = 0
     state_term: int = 0
     vote: int = 0
+    is_damaged: bool = False
 
 
 def read_log_end(name: str, pieces: Iterable[bytes]) -> LogEnd:
@@ -55,18 +60,30 @@ def read_log_end(name: str, pieces: Iterable[bytes]) -> LogEnd:
     if not found:
         raise WalError(f"{name!r} is not a file of a write-ahead log")
     end = LogEnd(index=int(found[1], 16) - 1)
-    for record, frame_bytes in _records(pieces):
+    unread, pieces = bytearray(), iter(pieces)
+    for record, frame_bytes in _records(pieces, unread):
         if (following := _after(end, record, frame_bytes)) is None:
             break
         end = following
+    end = replace(end, is_damaged=_has_more(unread, pieces))
     if not end.state_term:
         raise WalError(f"{name} has no state of a member")
     return end if end.term else replace(end, term=end.state_term)  # a new file, without an entry yet
 
 
-def _records(pieces: Iterable[bytes]) -> Iterator[tuple[memoryview, int]]:
-    """Yield each whole record, and the size of its frame."""
-    unread = bytearray()
+def _has_more(unread: bytearray, pieces: Iterable[bytes]) -> bool:
+    """Return whether the log goes on far beyond the first bad frame. A crash tears only the last write."""
+    length = int.from_bytes(unread[:7], "little")
+    skip_bytes = _FRAME_BYTES + (length if length <= _RECORD_BYTES_MAX else 0) + _TORN_BYTES_MAX
+    for piece in chain((unread,), pieces):
+        if bytes(piece[skip_bytes:]).strip(b"\0"):
+            return True
+        skip_bytes = max(0, skip_bytes - len(piece))
+    return False
+
+
+def _records(pieces: Iterable[bytes], unread: bytearray) -> Iterator[tuple[memoryview, int]]:
+    """Yield each whole record, and the size of its frame. What is left of the pieces read stays in ``unread``."""
     for piece in pieces:
         unread += piece
         while len(unread) >= _FRAME_BYTES:

@@ -97,7 +97,7 @@ async def running(world: World, host: SimHost, call: Call) -> int:
 async def agree(world: World, host: SimHost, call: Call) -> int:
     data, member = call["data"], call["member"]
     listing = f"{call['state']}/{call['run']}/returned"
-    said = _answers(world, host, host.etcd) if host.etcd else {}
+    said = _answers(world, host, host.etcd, call["hash_at"]) if host.etcd else {}
     said["files"] = "".join(f"{host.disk.stat(path)}\n" for path in host.disk.below(member))
     said["armed"] = "".join(f"{name}\n" for name in SCHEDULES if host.disk.is_file(f"{data}/{name}"))
     if host.disk.is_file(listing):
@@ -106,10 +106,13 @@ async def agree(world: World, host: SimHost, call: Call) -> int:
     return 0
 
 
-def _answers(world: World, host: SimHost, etcd: History) -> dict[str, str]:
+def _answers(world: World, host: SimHost, etcd: History, hash_at: str) -> dict[str, str]:
+    if hash_at in ("", "0"):
+        hashes = {"hashkv_now": hash_kv(etcd, 0), **({} if hash_at else hashkv_round(etcd))}
+    else:
+        hashes = {} if hash_at == "none" else {"round": f"{hash_at}\n", "hashkv_round": hash_kv(etcd, int(hash_at))}
     return {
-        "hashkv_now": hash_kv(etcd, 0),
-        **hashkv_round(etcd),
+        **hashes,
         "members": http([], f"X-Etcd-Cluster-Id: {etcd.cluster_id}\r\n"),
         "health": http({"health": "true"}) if world.has_quorum(host) else "",
     }

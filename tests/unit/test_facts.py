@@ -43,7 +43,7 @@ def test_services_are_printed_under_the_names_that_are_read() -> None:
 
 def test_a_pattern_is_filled_in_by_its_caller_only() -> None:
     patterns = {name for names in _printed().values() for name in names if "*" in name}
-    assert patterns == {"*_unit", "*_environment_*", "file:*", "static_pod_*"}
+    assert patterns == {"*_unit", "*_environment_*", "file:*", "static_pod_*", "pod_config_*"}
     plain = {name for names in _printed().values() for name in names} - patterns
     assert not [name for name in plain for pattern in patterns if fnmatchcase(name, pattern)]
 

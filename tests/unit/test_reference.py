@@ -77,7 +77,7 @@ def calls(files: tuple[str, ...]) -> Iterator[tuple[str, str, ast.Call]]:
 def _names(call: ast.Call) -> Iterator[str]:
     called = ast.unparse(call.func)
     given = [keyword.value for keyword in call.keywords if called == "Finding" and keyword.arg == "name"]
-    given += call.args[:1] if called in ("block", "warn") else []
+    given += call.args[:1] if called in ("block", "warn", "unchecked") else []
     yield from (value.value for value in given if isinstance(value, ast.Constant) and isinstance(value.value, str))
 
 

@@ -5,13 +5,15 @@ If there is a blocker, no plan is made. A finding with `can_override` can be ove
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from orchestrator.core.checks.bump import blind_pods, bump
 from orchestrator.core.checks.clients import clients
 from orchestrator.core.checks.cluster import addresses_fit, clients_answered, enough_masters, left_out, policy
+from orchestrator.core.checks.encryption import check_encryption
 from orchestrator.core.checks.etcd import can_be_proven, etcd_fits, versions_fit
 from orchestrator.core.checks.etcd_clients import etcd_clients
+from orchestrator.core.checks.health import live_alarms, split_cluster
 from orchestrator.core.checks.hosts import NEEDED_TOOLS, api_is_known, api_login, host_is_usable, tools
 from orchestrator.core.checks.manual import manual
 from orchestrator.core.checks.members import members_fit
@@ -19,8 +21,8 @@ from orchestrator.core.checks.needs import needs
 from orchestrator.core.checks.node import node
 from orchestrator.core.checks.options import AIDED, Method
 from orchestrator.core.checks.quorum import quorum
-from orchestrator.core.checks.snapshot import nodes_fit, secrets_elsewhere, snapshot_fits
-from orchestrator.core.checks.trust import certificates, trust_is_shared
+from orchestrator.core.checks.snapshot import nodes_fit, snapshot_fits
+from orchestrator.core.checks.trust import certificates, expiry, trust_is_shared
 from orchestrator.core.checks.volume import WAL_BYTES, data_volume, room
 from orchestrator.core.hosts.view import MasterView
 from orchestrator.core.inventory.inventory import Inventory
@@ -42,7 +44,15 @@ def check_all(
     found += tuple(enough_masters(inventory, method))
     found += (*bump(inventory, views, method, snapshot), *blind_pods(inventory, views, method))
     found += tuple(manual(inventory, views, method)) if method.strategy == "manual" else ()
-    return in_order(overridden(finding, overrides) for finding in found)
+    return in_order(_without_consequences([overridden(finding, overrides) for finding in found]))
+
+
+def _without_consequences(findings: Sequence[Finding]) -> Iterator[Finding]:
+    """Drop what only follows from expired certificates, as long as those block."""
+    expired = [finding for finding in blockers(findings) if finding.name == "certificate-expiry"]
+    hosts = {host for finding in expired for host in (finding.host, *finding.hosts)}
+    consequences = ("client-port", "member-down", "member-refuses")
+    return (finding for finding in findings if not (finding.name in consequences and finding.host in hosts))
 
 
 def blockers(findings: Iterable[Finding]) -> tuple[Finding, ...]:
@@ -90,10 +100,14 @@ def _of_all(inventory: Inventory, snapshot: SnapshotFacts | None, views: Mapping
     yield from clients_answered(masters)
     yield from clients(inventory, snapshot, views)
     yield from addresses_fit(inventory, views)
-    yield from trust_is_shared(masters)
+    yield from trust_is_shared((host, views[host.name]) for host in inventory.stopped if host.name in views)
     yield from etcd_clients(inventory, views)
+    control = {host.name: views[host.name] for host in inventory.stopped if host.name in views}
+    yield from expiry(control)
+    yield from live_alarms({host.name: view for host, view in masters})
+    yield from split_cluster({host.name: view for host, view in masters})
+    yield from check_encryption(snapshot, {name: view for name, view in control.items() if view.api.is_there})
     if snapshot:
         yield from snapshot_fits(snapshot, masters)
         yield from nodes_fit(snapshot, [(host, views[host.name]) for host in inventory.hosts if host.name in views])
         yield from versions_fit(snapshot, masters)
-        yield from secrets_elsewhere(snapshot, inventory.api_hosts)

@@ -50,7 +50,7 @@ def changed_since(
     if not facts.has_quorum:
         what = f"the backup is what {facts.host} alone had, without a quorum: it may lack writes that others had"
         yield warn("no-quorum", "", what, "if another master still has its data, compare `backup --all-masters`")
-    for host in inventory.masters:
+    for host in inventory.stopped:
         known = views[host.name].member.trust.files if host.name in views else {}
         gone = [path for path, sha256 in facts.shared_files.items() if sha256 not in known.values()]
         if known and gone:

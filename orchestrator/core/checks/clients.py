@@ -28,8 +28,7 @@ def clients(inventory: Inventory, snapshot: SnapshotFacts | None, views: Mapping
         what = f"the API server at {address} uses this etcd, and no host of the inventory has that address: {_GOES_ON}"
         remedy = "name its host in the inventory (`api_servers`), or stop it for the time of the restore"
         yield block("unknown-api-server", "", what, remedy, can_override=True)
-    # Without a live member nobody knows which of the snapshot's are left.
-    for address in _strangers(leased or (snapshot.api_servers if snapshot else ()), known | set(serving)):
+    for address in _strangers(leased.union(snapshot.api_servers if snapshot else ()), known | set(serving)):
         what = f"etcd knows an API server at {address}, an address of no host of the inventory: if it runs, {_GOES_ON}"
         remedy = "make sure that it is gone or stopped, or name its host in `api_servers`"
         yield warn("old-api-server", "", what, remedy)

@@ -8,7 +8,7 @@ from orchestrator.core.checks.options import Method
 from orchestrator.core.hosts.network import is_loopback, name_of, needs_resolving, peer_address, peer_addresses
 from orchestrator.core.hosts.view import MasterView
 from orchestrator.core.inventory.inventory import Host, Inventory
-from orchestrator.core.model.finding import Finding, block, warn
+from orchestrator.core.model.finding import Finding, block, unchecked, warn
 
 
 def policy(inventory: Inventory) -> Iterator[Finding]:
@@ -58,6 +58,9 @@ def left_out(inventory: Inventory, views: Mapping[str, MasterView]) -> Iterator[
             )
             remedy = "restore on all masters, or remove that disk for good"
             yield block("left-out", host.name, f"{what}: only a lost master can be left out", remedy)
+        elif view and view.member.config is None:
+            what = "whether it still has etcd data: it answers, but etcd's configuration there cannot be read"
+            yield unchecked("left-out", host.name, what, "make sure that its old data can never start again")
 
 
 def addresses_fit(inventory: Inventory, views: Mapping[str, MasterView]) -> Iterator[Finding]:

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator
 
 from orchestrator.core.hosts.view import MasterView
 from orchestrator.core.inventory.inventory import Host
-from orchestrator.core.model.finding import Finding, block, warn
+from orchestrator.core.model.finding import Finding, block, unchecked, warn
 from orchestrator.etcd.snapshot import SnapshotFacts
 from orchestrator.etcd.versions import dotted, minor, parts, why_not_started, written_by
 
@@ -31,16 +31,16 @@ def etcd_fits(host: Host, view: MasterView, snapshot: SnapshotFacts | None) -> I
 
 def can_be_proven(host: Host, view: MasterView) -> Iterator[Finding]:
     """Blocks if the restored member could not be asked for its data: API servers start only after that proof."""
-    etcd, version = view.member.config, minor(view.member.version)
+    etcd, version = view.member.config, parts(view.member.version)
+    if version and (3, 0, 0) <= version < (3, 4, 4):  # CHANGELOG-3.4: /members/hashkv came with 3.4.4
+        what = f"etcd {dotted(version)} does not show the hash of its data on the peer port"
+        yield block("no-proof", host.name, what, "install etcd 3.4.4 or newer on every master")
     if etcd is None or view.member.has_quorum:
         return
     if view.member.refusal:
         what = f"its member runs, but cannot be asked at {view.member.refusal}"
         remedy = "correct that URL or its certificate: the restored member must answer there, or no API server starts"
         yield block("member-refuses", host.name, what, remedy, can_override=True)
-    if version and (3, 0) <= version < (3, 4):
-        what = f"etcd {dotted(version)} does not show the hash of its data on the peer port"
-        yield block("no-proof", host.name, what, "install etcd 3.4 or newer on every master")
     for url, tls, flag in ((etcd.peer_url, etcd.peer_tls, "--peer-"), (etcd.gateway_url, etcd.client_tls, "--")):
         if url.startswith("https:") and not (tls.ca and tls.cert):
             remedy = f"give etcd {flag}trusted-ca-file, {flag}cert-file and {flag}key-file"
@@ -56,6 +56,9 @@ def versions_fit(snapshot: SnapshotFacts, masters: Iterable[tuple[Host, MasterVi
     for host, view in masters:
         installed = parts(view.member.version)
         if installed is None:
+            if view.member.config:
+                what = "whether its etcd can start on the snapshot: its version is unknown"
+                yield unchecked("refused-version", host.name, what, "compare it with `snapshot inspect`")
             continue
         server = installed[:2]
         if why := why_not_started(server, written, down):

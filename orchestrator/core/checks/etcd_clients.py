@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
-from orchestrator.core.hosts.network import is_address, name_of
+from orchestrator.core.hosts.network import is_address, name_of, ports_in
 from orchestrator.core.hosts.view import MasterView
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.finding import Finding, block, warn
@@ -24,6 +24,7 @@ def etcd_clients(inventory: Inventory, views: Mapping[str, MasterView]) -> Itera
             "name only the API servers of one cluster; a restore changes the data of both",
         )
     known = _known(inventory, views)
+    ports = {port for view in views.values() if view.member.config for port in view.member.config.client_ports}
     for name, view in servers.items():
         if strange := [url for url in view.api.etcd_servers if _leads_away(url, view, known)]:
             yield block(
@@ -33,6 +34,10 @@ def etcd_clients(inventory: Inventory, views: Mapping[str, MasterView]) -> Itera
                 "name every etcd host under `masters`; if it is a balancer before them: --override etcd-servers",
                 can_override=True,
             )
+        elif _uses_other_ports(view, ports):
+            what = f"its API server uses {', '.join(view.api.etcd_servers)}, but the members serve other ports"
+            remedy = "find the etcd that it uses; if that is a proxy for these members: --override etcd-servers"
+            yield block("etcd-servers", name, what, remedy, can_override=True)
     if overrides := sorted({text for view in servers.values() for text in view.api.etcd_overrides}):
         yield warn(
             "etcd-overrides",
@@ -40,6 +45,11 @@ def etcd_clients(inventory: Inventory, views: Mapping[str, MasterView]) -> Itera
             f"the API servers keep some objects in another etcd, which is not in the snapshot: {', '.join(overrides)}",
             "that etcd keeps its present data; for events, no more is needed",
         )
+
+
+def _uses_other_ports(view: MasterView, member_ports: set[int]) -> bool:
+    used = ports_in(",".join(view.api.etcd_servers))
+    return bool(used and member_ports) and used.isdisjoint(member_ports)
 
 
 def _known(inventory: Inventory, views: Mapping[str, MasterView]) -> frozenset[str]:

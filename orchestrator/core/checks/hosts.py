@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Collection, Iterator, Mapping
 
 from orchestrator.core.hosts.completion import find_login
 from orchestrator.core.hosts.open_parts import give_to_root
 from orchestrator.core.hosts.view import MasterView
 from orchestrator.core.inventory.inventory import Host, Inventory, Role
-from orchestrator.core.model.finding import Finding, Severity, block, warn
+from orchestrator.core.model.finding import Finding, Severity, block, unchecked, warn
 from orchestrator.core.timeouts import SLOW_REMEDY
 
 NEEDED_TOOLS = frozenset(
@@ -81,7 +82,9 @@ def host_is_usable(host: Host, view: MasterView) -> Iterator[Finding]:
             "if a member does not start, run restorecon -R on its data volume",
         )
     yield from _programs(host, view)
-    if abs(view.machine.clock_offset_s) > CLOCK_WARN_S:
+    if math.isnan(view.machine.clock_offset_s):
+        yield unchecked("clock", host.name, "its clock: `date` gave no time", "compare it with this laptop's")
+    elif abs(view.machine.clock_offset_s) > CLOCK_WARN_S:
         apart = abs(view.machine.clock_offset_s)
         severity = Severity.BLOCK if apart > CLOCK_BLOCK_S else Severity.WARN
         yield Finding(

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 
 from orchestrator.core.checks.options import Method
-from orchestrator.core.hosts.etcd_tools import best_tool, can_restore
+from orchestrator.core.hosts.etcd_tools import ToolPlace, best_tool, can_restore
 from orchestrator.core.hosts.view import MasterView, owner_of
 from orchestrator.core.inventory.inventory import Inventory
-from orchestrator.core.model.finding import Finding, block
+from orchestrator.core.model.finding import Finding, block, unchecked
 
 
 def manual(inventory: Inventory, views: Mapping[str, MasterView], method: Method) -> Iterator[Finding]:
@@ -48,3 +48,6 @@ def _tool(name: str, view: MasterView, method: Method) -> Iterator[Finding]:
             else "no etcdutl (or etcdctl before 3.6) on the host, in etcd's container or in its image"
         )
         yield block("tool", name, what, "name one to send: --etcdutl FILE")
+    elif not method.brings_tool and (tool := best_tool(view.member.tools, version)) and tool.place is ToolPlace.IMAGE:
+        what = f"whether the image {tool.path} has a restore tool; the run finds out before it stops anything"
+        yield unchecked("tool", name, what, "if it has none, send one: --etcdutl FILE")

@@ -5,6 +5,7 @@ from __future__ import annotations
 import shlex
 from collections.abc import Iterator, Mapping
 
+from orchestrator.core.checks.health import split_cluster
 from orchestrator.core.checks.volume import WAL_BYTES, by_disk
 from orchestrator.core.hosts.view import LiveMember, MasterView, has_started
 from orchestrator.core.inventory.inventory import Host
@@ -30,6 +31,8 @@ def check_join(views: Mapping[str, MasterView], host: str, *, aided: bool) -> tu
         return (block("quorum-missing", "", "the other masters belong to different clusters", _RESTORE),)
     if not others:
         return (block("quorum-missing", "", "no other member answers with a quorum", _RESTORE),)
+    if split := next(split_cluster(views), None):
+        return (block("quorum-missing", "", split.what, _RESTORE),)
     if not any(live.revision for live in others):  # the new member must reach it
         return (block("quorum-missing", "", "no other member has told its revision in time", "try again"),)
     if mistaken := _mistaken_for(views, host, others[0]):
@@ -108,7 +111,9 @@ def _lists_others(view: MasterView, live: LiveMember) -> bool:
     3.5, server/etcdserver/api/membership/cluster.go, ValidateClusterAndAssignIDs). It has a vote by then."""
     etcd = view.member.config
     listed = set(etcd.initial_cluster.values()) if etcd else set()
-    return {url for urls in live.members.values() for url in urls} | {etcd.peer_url if etcd else ""} != listed
+    return {url for urls in live.members.values() for url in urls} | set(
+        etcd.peer_urls.split(",") if etcd else ("",)
+    ) != listed
 
 
 def _voters_without(view: MasterView, live: LiveMember) -> int:

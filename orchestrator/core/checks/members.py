@@ -49,8 +49,8 @@ def _own_list(host: str, etcd: EtcdConfig, names: Sequence[str], gone: int) -> I
         listed = ", ".join(sorted(etcd.initial_cluster))
         what = f"its manifest lists the members {listed}; the masters are {', '.join(sorted(names))}"
         yield block("members", host, what + (f", and {gone} left out" if gone else ""), _ALL_MEMBERS)
-    elif etcd.initial_cluster.get(etcd.member) != etcd.peer_url:
-        what = f"its peer URL is {etcd.peer_url}, but its manifest lists another one"
+    elif etcd.initial_cluster.get(etcd.member) != etcd.peer_urls:
+        what = f"its peer URL is {etcd.peer_urls}, but its manifest lists another one"
         if etcd.lists_all:
             yield block("members", host, what, _ALL_MEMBERS)
         else:  # etcd ignores the list once it has data
@@ -69,7 +69,7 @@ def _unreachable(
     setting once it has data, but a restore makes it the peer URL. A gateway's address passes if peers list it."""
     address, own = name_of(etcd.peer_url), view.machine.own_addresses
     listed = {url for live in lives for url in live.members.get(etcd.member, ())}
-    listed = listed or {etcd.initial_cluster.get(etcd.member, etcd.peer_url)}
+    listed = listed or set(etcd.initial_cluster.get(etcd.member, etcd.peer_url).split(","))
     remedy = "set its initial-advertise-peer-urls to the URL at which its peers reach it"
     if address == "localhost" and has_peers:
         yield block("members", view.host, f"it advertises {etcd.peer_url}, which no peer reaches", remedy)

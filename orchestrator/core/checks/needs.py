@@ -9,10 +9,7 @@ from orchestrator.core.checks.trust import NO_CERTIFICATE
 from orchestrator.core.hosts.needs import users_of
 from orchestrator.core.hosts.view import MasterView
 from orchestrator.core.inventory.inventory import Host
-from orchestrator.core.model.finding import Finding, block, warn
-from orchestrator.core.text import few
-
-_RENEW = "renew it before the restore"
+from orchestrator.core.model.finding import Finding, block, unchecked
 
 
 def needs(host: Host, view: MasterView) -> Iterator[Finding]:
@@ -29,13 +26,6 @@ def needs(host: Host, view: MasterView) -> Iterator[Finding]:
         if it.state == "unread":
             what = f"{it.path} is not a certificate: {users_of(it.path, view.pods)} runs, but cannot start again"
             yield block("certificate-unread", host.name, what, NO_CERTIFICATE, can_override=True)
-    for state, words in (("expired", "expired"), ("soon", "expires within 30 days")):
-        found = [it for it in view.needs.certificates if it.state == state]
-        if not found:
-            continue
-        shown = few([f"{it.path} of {users_of(it.path, view.pods)} ({it.ends})" for it in found])
-        what = f"certificate {words}: {', '.join(shown)}"
-        if state == "expired":
-            yield block("certificate-expiry", host.name, what, _RENEW, can_override=True)
-        else:
-            yield warn("certificate-expiry", host.name, what, _RENEW)
+    if view.needs.unknown_images and not view.markers.hold:
+        what = "whether it has the control plane's images: its container runtime does not list them"
+        yield unchecked("missing-image", host.name, what, "make sure that it has them, or can pull them")

@@ -26,7 +26,8 @@ def quorum(inventory: Inventory, views: Mapping[str, MasterView], *, restores: b
         what = "etcd's authentication is enabled: no safety snapshot will be taken before the restore"
         yield warn("etcd-auth", "", what, "take one first: etcdctl --user root snapshot save FILE")
     if healthy:
-        yield _healthy(max(view.member.revision for view in healthy), silent, restores=restores)
+        alarms = sorted({alarm for view in healthy if view.member.live for alarm in view.member.live.alarms or ()})
+        yield _healthy(max(view.member.revision for view in healthy), silent, alarms, restores=restores)
     elif silent:
         yield _lost(inventory, [name for name, view in known.items() if view.member.live])
 
@@ -53,17 +54,18 @@ def _last_write(view: MasterView) -> str:
     return f"its data was last written at {at_utc(view.volume.data_written_s)}"
 
 
-def _healthy(revision: int, down: list[str], *, restores: bool) -> Finding:
+def _healthy(revision: int, down: list[str], alarms: list[str], *, restores: bool) -> Finding:
     without = f" without {', '.join(down)}" if down else ""
+    kind = f"quorum with the alarm {' and '.join(alarms)}" if alarms else "healthy quorum"
+    what = f"the cluster has a {kind}{without}, at revision {revision}"
     if not restores:
-        what = f"the cluster has a healthy quorum{without}, at revision {revision}"
         return Finding(name="quorum-healthy", severity=Severity.INFO, what=what)
     instead = f"`join {down[0]}` replaces the member that is down" if down else "for one bad member use `join HOST`"
     instead += "; to get deleted objects back use `recover`"
     return block(
         "quorum-healthy",
         "",
-        f"the cluster has a healthy quorum{without}, at revision {revision}: a restore deletes all newer writes",
+        f"{what}: a restore deletes all newer writes",
         f"{instead}; to restore anyway: --override quorum-healthy",
         can_override=True,
     )

@@ -4,11 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 
-from orchestrator.core.hosts.view import MasterView
+from orchestrator.core.hosts.view import LiveMember, MasterView
 from orchestrator.core.inventory.inventory import Host
-from orchestrator.core.model.finding import Finding, block, warn
-from orchestrator.core.text import listed
+from orchestrator.core.model.finding import Finding, block, unchecked, warn
+from orchestrator.core.text import listed, quoted
 from orchestrator.etcd.snapshot import SnapshotFacts
+
+_PAUSED = '{"spec":{"paused":true}}'
 
 
 def snapshot_fits(snapshot: SnapshotFacts, masters: Sequence[tuple[Host, MasterView]]) -> Iterator[Finding]:
@@ -30,7 +32,7 @@ def snapshot_fits(snapshot: SnapshotFacts, masters: Sequence[tuple[Host, MasterV
             "other-members", "", what, "make sure that it is a snapshot of this cluster; members may have changed since"
         )
     yield from same_kubernetes(snapshot, masters)
-    yield from secrets_can_be_read(snapshot, masters)
+    yield from _managed(snapshot)
     yield from alarms(snapshot)
 
 
@@ -53,18 +55,37 @@ def nodes_fit(snapshot: SnapshotFacts, hosts: Iterable[tuple[Host, MasterView]])
 
 def alarms(snapshot: SnapshotFacts) -> Iterator[Finding]:
     """Blocks if etcd had found the data corrupt; a lack of space is over once the restored cluster has some."""
+    if snapshot.alarms and snapshot.auth_enabled:
+        what = "the snapshot has an alarm and etcd's authentication: the run cannot clear it, and etcd stays read-only"
+        remedy = (
+            "add --override alarm-auth; when the run waits for the API servers, run this on a master: "
+            "etcdctl --user root alarm disarm"
+        )
+        yield block("alarm-auth", "", what, remedy, can_override=True)
     for alarm in snapshot.alarms:
         if alarm.startswith("CORRUPT"):
             what = f"the snapshot has the alarm {alarm}: etcd has found that its members differed"
             remedy = "restore a snapshot from before that; to restore this one anyway: --override corrupt-alarm"
             yield block("corrupt-alarm", "", what, remedy, can_override=True)
-        else:
+        elif not snapshot.auth_enabled:
             what = f"the snapshot has the alarm {alarm}: the run clears it when the members are proven"
             yield warn("alarm", "", what, "find out why it was there, or etcd raises it again")
 
 
-def same_kubernetes(snapshot: SnapshotFacts, masters: Iterable[tuple[Host, MasterView]]) -> Iterator[Finding]:
+def _managed(snapshot: SnapshotFacts) -> Iterator[Finding]:
+    """Warn that Cluster API's health checks would replace masters during the outage."""
+    for namespace, _, name in (cluster.rpartition("/") for cluster in snapshot.managed_by):
+        what = "Cluster API manages these Nodes: unless the Cluster is paused, it replaces masters during the outage"
+        pause = ("kubectl", "patch", "cluster", name, "-n", namespace or "default", "--type=merge", "-p")
+        remedy = f"in the management cluster, run: {quoted((*pause, _PAUSED))}; set it to false afterwards"
+        yield warn("cluster-api", "", what, remedy)
+
+
+def same_kubernetes(snapshot: SnapshotFacts, masters: Sequence[tuple[Host, MasterView]]) -> Iterator[Finding]:
     """Blocks if kube-system's UID differs: members may have equal names in two clusters, but this UID is unique."""
+    if why := _why_not_compared(snapshot, [view.member.live for _, view in masters if view.member.live]):
+        what = f"whether the snapshot is of this Kubernetes cluster: {why}"
+        yield unchecked("other-cluster", "", what, "make sure that it is: `snapshot inspect` shows its Nodes")
     for host, view in masters:
         runs = view.member.live.kube_system_uid if view.member.live else None
         if runs and snapshot.kube_system_uid and runs != snapshot.kube_system_uid:
@@ -78,30 +99,11 @@ def same_kubernetes(snapshot: SnapshotFacts, masters: Iterable[tuple[Host, Maste
             )
 
 
-def secrets_can_be_read(snapshot: SnapshotFacts, masters: Iterable[tuple[Host, MasterView]]) -> Iterator[Finding]:
-    """Blocks if an API server lacks the key of encrypted Secrets in the snapshot: it could not read them."""
-    for host, view in masters:
-        if not view.api.is_there:
-            continue  # etcd alone needs no key
-        known = view.member.trust.encryption_keys
-        if known is None and snapshot.secret_keys and not view.api.client_ca:
-            what = f"cannot read its API server's manifest to find the encryption key {', '.join(snapshot.secret_keys)}"
-            yield warn(
-                "encryption-key", host.name, what, "make sure that it has this key; Secrets in the snapshot need it"
-            )
-        elif missing := sorted(set(snapshot.secret_keys) - set(known or ())):
-            yield block(
-                "encryption-key",
-                host.name,
-                f"its API server lacks the encryption key of Secrets in the snapshot: {', '.join(missing)}",
-                "add the key to the encryption configuration of every master, as an additional key for reading",
-                can_override=True,
-            )
-
-
-def secrets_elsewhere(snapshot: SnapshotFacts, api_hosts: Iterable[Host]) -> Iterator[Finding]:
-    """Warns of API servers on hosts without a member: nobody looks into their encryption configuration."""
-    for host in api_hosts if snapshot.secret_keys else ():
-        keys = ", ".join(snapshot.secret_keys)
-        what = f"Secrets in the snapshot need the encryption key {keys}; the program does not check it on this host"
-        yield warn("encryption-key", host.name, what, "make sure that its API server has this key")
+def _why_not_compared(snapshot: SnapshotFacts, members: Sequence[LiveMember]) -> str:
+    if not snapshot.kube_system_uid:
+        return "the snapshot has no namespace kube-system"
+    if any(member.kube_system_uid for member in members):
+        return ""
+    if any(member.answers_clients for member in members):
+        return "etcd's gateway does not show the namespace kube-system"
+    return "no member answers clients"

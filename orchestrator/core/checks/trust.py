@@ -2,36 +2,58 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 
 from orchestrator.core.hosts.network import name_of
 from orchestrator.core.hosts.view import MasterView
 from orchestrator.core.inventory.inventory import Host
-from orchestrator.core.model.finding import Finding, block, warn
+from orchestrator.core.model.finding import Finding, block, on_hosts, unchecked, warn
+from orchestrator.core.text import quoted
 
+_RENEW = "renew them before the restore"
 NO_CERTIFICATE = "renew the certificate, or copy the file from a backup"
 
 
 def certificates(host: Host, view: MasterView) -> Iterator[Finding]:
-    """Findings for etcd's certificates: a member with an expired one starts, but its peers reject it."""
+    """Check that etcd's certificates are readable, and have the member's name."""
     remedy = "renew the certificate before the restore"
     for shown in view.member.trust.certificates:
-        if shown.state == "expired":
-            what = f"etcd's certificate {shown.path} has expired ({shown.ends}): its peers will reject it"
-            yield block("certificate-expiry", host.name, what, remedy, can_override=True)
-        elif shown.state == "unread":
+        if shown.state == "unread":
             what = f"{shown.path} is not a certificate: etcd runs, but cannot start again"
             yield block("certificate-unread", host.name, what, NO_CERTIFICATE, can_override=True)
-        elif shown.state == "soon":
-            what = f"etcd's certificate {shown.path} expires within 30 days ({shown.ends})"
-            yield warn("certificate-expiry", host.name, what, remedy)
-    if view.member.config is None:
+    if view.member.config is None or view.member.config.server_files:
         return
     peer = name_of(view.member.config.peer_url)
     for shown in view.member.trust.certificates:
         if shown.path == view.member.config.peer_tls.cert and shown.names and not _names(shown.names, peer):
             what = f"etcd's certificate {shown.path} is valid for {', '.join(sorted(shown.names))}, not for {peer}"
             yield warn("certificate-names", host.name, what, f"peers connect to {peer}; {remedy}")
+
+
+def expiry(views: Mapping[str, MasterView]) -> Iterator[Finding]:
+    """Report the control plane's expired certificates as one finding, and those that expire soon as another."""
+    if blind := [host for host, view in views.items() if "openssl" in view.machine.missing_tools]:
+        what = "when its certificates expire: openssl is not installed"
+        yield on_hosts(unchecked("certificate-expiry", "", what, "install openssl"), blind)
+    for state in ("expired", "soon"):
+        affected = {
+            (host, shown.path): shown.ends
+            for host, view in views.items()
+            for shown in (*view.member.trust.certificates, *view.needs.certificates)
+            if shown.state == state
+        }
+        if not affected:
+            continue
+        hosts = list(dict.fromkeys(host for host, _ in affected))
+        (_, path), ends = next(iter(affected.items()))
+        which = f"{path} ({ends})" + (f" and {len(affected) - 1} more" if len(affected) > 1 else "")
+        renewal = quoted(views[hosts[0]].renewal)
+        remedy = f"on each of these hosts, run `{renewal}`, then restart its control plane" if renewal else _RENEW
+        if state == "expired":
+            finding = block("certificate-expiry", "", f"expired certificates: {which}", remedy, can_override=True)
+        else:
+            finding = warn("certificate-expiry", "", f"certificates that expire within 30 days: {which}", remedy)
+        yield on_hosts(finding, hosts)
 
 
 def _names(names: frozenset[str], host: str) -> bool:

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import posixpath
 from collections import Counter
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 
 from orchestrator.core.checks.options import Method
 from orchestrator.core.hosts.etcd_config import EtcdConfig
 from orchestrator.core.hosts.view import Disk, MasterView
 from orchestrator.core.inventory.inventory import Host
-from orchestrator.core.model.finding import Finding, block
+from orchestrator.core.model.finding import Finding, block, unchecked, warn
 from orchestrator.core.text import quoted
 from orchestrator.etcd.snapshot import SnapshotFacts
 
@@ -107,11 +107,16 @@ def room(host: Host, view: MasterView, snapshot: SnapshotFacts, method: Method) 
 
     Needed are the pushed file, the parts of it that a transfer buffers meanwhile (deleted before the rest is
     written), the restored database, and its log, which may be on its own disk. If the vendor's agent restores, add
-    the scheduled file and a copy of the old data; the manual strategy only renames the old data.
+    the scheduled file and a copy of the old data; the manual strategy only renames the old data. With a quorum, any
+    master may get the safety snapshot.
     """
-    if view.machine.state_disk is None or view.volume.data_disk is None or view.member.config is None:
+    if view.volume.data_disk is None or view.member.config is None:
+        return  # each has a blocker of its own
+    if view.machine.state_disk is None:
+        yield unchecked("disk", host.name, f"the free space under {host.paths.state}: df failed", "run df there")
         return
     data_bytes, state_bytes = snapshot.size_bytes, snapshot.size_bytes + (16 << 20)
+    state_bytes += view.volume.database_bytes if view.member.has_quorum else 0
     data_bytes += snapshot.size_bytes + view.volume.data_bytes if method.strategy == "aided" else 0
     wanted = (
         (view.machine.state_disk, host.paths.state, state_bytes),
@@ -132,5 +137,23 @@ def room(host: Host, view: MasterView, snapshot: SnapshotFacts, method: Method) 
                 f"the disk under {path} has {disk.free_bytes >> 20} MiB free; {needed >> 20} MiB are needed",
                 "free some space, or set `paths.state` to a larger disk",
             )
+    yield from _image_collection(host, view, {disk.device: needed for disk, _, needed in by_disk(wanted)})
     if view.volume.free_inodes is not None and view.volume.free_inodes < 1000:
         yield block("disk", host.name, f"only {view.volume.free_inodes} inodes are free", "delete unneeded files there")
+
+
+def _image_collection(host: Host, view: MasterView, needed: Mapping[str, int]) -> Iterator[Finding]:
+    """Warn if kubelet may delete the control plane's images, which are unused while their pods are stopped.
+
+    Source: Kubernetes, pkg/kubelet/images/image_gc_manager.go.
+    """
+    disk, threshold = view.machine.image_disk, view.machine.image_gc_percent
+    if disk is None or not disk.total_bytes or threshold >= 100 or not any(pod.part for pod in view.pods):
+        return
+    percent = 100 - 100 * (disk.free_bytes - needed.get(disk.device, 0)) // disk.total_bytes
+    if percent >= threshold:
+        what = (
+            f"the disk of its images will be {min(percent, 100)} % full; from {threshold} % on, kubelet deletes unused "
+            "images, including those of the stopped control plane"
+        )
+        yield warn("image-gc", host.name, what, "free some space, or make sure that this host can pull them again")

@@ -32,6 +32,10 @@ class EtcdConfig:
     etcd outside its service must share; ``seeks_member`` says that the configuration does not tell ``member_path``, so
     that the look at the volume must find it. With more data than ``quota_bytes`` the member is read-only.
     ``checks_peers`` says that it compares its data with the others' before it answers any of them.
+
+    ``peer_url`` is the first of its peer URLs in etcd's own order, and ``initial_cluster`` has all URLs of a member in
+    one text, joined by commas. The two ``Tls`` are what it presents as a client; ``server_files`` are the certificates
+    and keys of its servers, if those are different.
     """
 
     member: str
@@ -57,6 +61,14 @@ class EtcdConfig:
     quota_bytes: int = QUOTA_BYTES
     forces_new_cluster: bool = False
     checks_peers: bool = False
+    other_peer_urls: tuple[str, ...] = ()
+    client_ports: frozenset[int] = frozenset()
+    server_files: tuple[Tls, ...] = ()
+
+    @property
+    def peer_urls(self) -> str:
+        """All its peer URLs, joined by commas."""
+        return ",".join((self.peer_url, *self.other_peer_urls))
 
     @property
     def gateway_url(self) -> str:
@@ -73,4 +85,4 @@ class EtcdConfig:
     def membership(self) -> dict[str, str]:
         """What its initial cluster says about today's members: itself alone, if it lists those of the time when it
         joined."""
-        return self.initial_cluster if self.lists_all else {self.member: self.peer_url}
+        return self.initial_cluster if self.lists_all else {self.member: self.peer_urls}

@@ -3,11 +3,15 @@
 from __future__ import annotations
 
 import posixpath
+import re
 from collections.abc import Iterable
 from dataclasses import dataclass
 from enum import StrEnum
 
 from orchestrator.etcd.versions import minor, parts, restores_for
+
+_WITHOUT_ETCDUTL = re.compile(r":v?3\.6\.[0-4]-[0-9]+(@|$)")
+"""Kubernetes' own images of etcd 3.6 up to this one have only etcdctl, which no longer restores."""
 
 
 class ToolPlace(StrEnum):
@@ -31,7 +35,7 @@ class Tool:
         where = {
             ToolPlace.HOST: self.path,
             ToolPlace.RUNNING: f"{self.path} from etcd's container",
-            ToolPlace.IMAGE: f"etcdutl from the image {self.path}",
+            ToolPlace.IMAGE: f"the restore tool of the image {self.path}",
         }
         return where[self.place] + (f" ({self.version})" if self.version else "")
 
@@ -61,6 +65,8 @@ def can_restore(tool: Tool, etcd_version: str) -> bool:
     tool counts as able.
     """
     version, server = minor(tool.version), minor(etcd_version)
+    if tool.place is ToolPlace.IMAGE and _WITHOUT_ETCDUTL.search(tool.path):
+        return False
     if version and version >= (3, 6) and posixpath.basename(tool.path).startswith("etcdctl"):
         return False
     return not version or not server or restores_for(version, server)

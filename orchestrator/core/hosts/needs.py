@@ -5,6 +5,7 @@ from __future__ import annotations
 import posixpath
 from collections.abc import Iterable, Iterator, Mapping
 
+from orchestrator.core.hosts.etcd_config import EtcdConfig
 from orchestrator.core.hosts.static_pods import Part, StaticPod
 from orchestrator.core.hosts.trust import StartNeeds, parse_certificates
 
@@ -50,6 +51,12 @@ def full_name(image: str) -> str:
     return name if ":" in posixpath.basename(name) else f"{name}:latest"
 
 
+def program_values(etcd: EtcdConfig, program: str, *, is_brought: bool) -> dict[str, str]:
+    """Return the values of `stage/etcd.sh`, which puts the member's etcd binary at that path."""
+    names = {"image": etcd.image, "full_image": full_name(etcd.image)}
+    return {**names, "member": etcd.member_path, "program": program, "brought": "yes" if is_brought else ""}
+
+
 def users_of(path: str, pods: Iterable[StaticPod]) -> str:
     """The parts of the control plane that name this file or image."""
     named = [pod for pod in pods if path in (*pod.files, *pod.images, *(value for _, value in pod.flags))]
@@ -69,6 +76,7 @@ def read_needs(facts: Mapping[str, str]) -> StartNeeds:
     return StartNeeds(
         certificates=parse_certificates(facts.get("needed_certificates", ""), _NEEDS_MAX),
         missing_files=tuple(what for kind, what in missing if kind == "file"),
+        unknown_images=tuple(what for kind, what in missing if kind == "unknown-image"),
         missing_images=tuple(what for kind, what in missing if kind == "image"),
         servers=tuple(servers),
         logins=tuple(logins),

@@ -25,6 +25,11 @@ def port_of(url: str) -> int:
     return urlsplit(url).port or (443 if url.startswith("https:") else 80)
 
 
+def ports_in(urls: str) -> frozenset[int]:
+    """Return the ports that the URLs in a text name."""
+    return frozenset(int(port) for port in re.findall(r":([0-9]{1,5})/?(?=[,;\s]|$)", urls))
+
+
 def is_address(text: str) -> bool:
     """Whether the text is an IP address rather than a name."""
     try:

@@ -26,7 +26,8 @@ class StaticPod:
 
     ``part`` is None for a pod that is not of this control plane. ``flags`` are names and values of the part's
     container, or of the first one; a path in a value is the host's own. ``files`` are the host's files and folders that
-    it does not start without. ``ports`` are those that it uses on the host's network.
+    it does not start without. ``ports`` are those that it uses on the host's network. A pod of etcd has
+    ``client_ports`` and a ``data`` directory, if they can be read.
     """
 
     path: str
@@ -37,6 +38,8 @@ class StaticPod:
     flags: tuple[tuple[str, str], ...] = ()
     ports: frozenset[int] = frozenset()
     files: tuple[str, ...] = ()
+    client_ports: frozenset[int] = frozenset()
+    data: str = ""
 
     @property
     def file(self) -> str:

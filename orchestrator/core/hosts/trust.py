@@ -5,6 +5,8 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass, field
 
+from orchestrator.core.hosts.encryption import EncryptionRule
+
 
 @dataclass(frozen=True, slots=True)
 class Certificate:
@@ -31,11 +33,12 @@ def parse_certificates(text: str, limit: int) -> tuple[Certificate, ...]:
 class Trust:
     """Certificates and keys of a master, which make its members, tokens and Secrets valid. ``files`` is the sha256 by
     path of files that all masters must share. ``encryption_keys`` are `PROVIDER NAME` from the configuration, never a
-    key; None without a configuration."""
+    key; None without a configuration. ``encryption`` has its entries; None if they cannot be read."""
 
     certificates: tuple[Certificate, ...] = ()
     files: dict[str, str] = field(default_factory=dict)
     encryption_keys: tuple[str, ...] | None = None
+    encryption: tuple[EncryptionRule, ...] | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,5 +50,6 @@ class StartNeeds:
     certificates: tuple[Certificate, ...] = ()
     missing_files: tuple[str, ...] = ()
     missing_images: tuple[str, ...] = ()
+    unknown_images: tuple[str, ...] = ()
     servers: tuple[tuple[str, str], ...] = ()
     logins: tuple[tuple[str, str], ...] = ()

@@ -27,7 +27,7 @@ class ApiServer:
 
     ``is_there`` is false on a host without one: there is nothing to stop and to start. ``etcd_overrides`` are the
     resources that it keeps in another etcd, as `GROUP/RESOURCE#URL;URL`. ``address`` is the only one at which it
-    listens; empty if it listens at all of them.
+    listens; empty if it listens at all of them. ``api_flags`` decide which APIs it serves.
     """
 
     port: int = 6443
@@ -39,6 +39,7 @@ class ApiServer:
     etcd_prefix: str = "/registry"
     etcd_servers: tuple[str, ...] = ()
     etcd_overrides: tuple[str, ...] = ()
+    api_flags: tuple[str, ...] = ()
 
     @property
     def shared_files(self) -> tuple[str, ...]:
@@ -53,6 +54,7 @@ class Disk:
 
     device: str
     free_bytes: int
+    total_bytes: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,7 +63,8 @@ class LiveMember:
 
     ``api_servers`` are the addresses of API servers with a lease in it, ``clients`` those of open connections,
     ``learners`` the members without a vote, ``ids`` their ids: all by ``member_key``. With authentication it
-    ``wants_user``. ``revision`` is 0 if it has not told it in time.
+    ``wants_user``. ``revision`` is 0 if it has not told it in time. ``alarms`` are etcd's active ones, such as
+    NOSPACE; None if they could not be read. ``used_bytes`` is the part of its database that is not free pages.
     """
 
     version: str
@@ -76,6 +79,8 @@ class LiveMember:
     learners: frozenset[str] = frozenset()
     wants_user: bool = False
     ids: dict[str, str] = field(default_factory=dict)
+    alarms: tuple[str, ...] | None = ()
+    used_bytes: int = 0
 
 
 def member_key(name: str, peer_urls: Sequence[str]) -> str:
@@ -112,7 +117,9 @@ class MachineView:
     ahead, at least. ``units`` have their state. ``listens`` are TCP ports in use. ``resolves`` is addresses by the name
     of a peer. ``state_disk`` is the filesystem of the state folder; it may forbid programs (``noexec``), and others may
     change parts of its path (``open_to_state``). ``runtimes`` are the units of container runtimes, with their state;
-    ``hung_runtimes`` run and do not answer. ``kubelet_health`` is `ok`, or empty if not asked.
+    ``hung_runtimes`` run and do not answer. ``kubelet_health`` is `ok`, or empty if not asked. kubelet
+    deletes unused images if more than ``image_gc_percent`` of ``image_disk`` is used. An unread clock has the offset
+    NaN.
     """
 
     hostname: str = ""
@@ -137,6 +144,8 @@ class MachineView:
     runtimes: dict[str, str] = field(default_factory=dict)
     hung_runtimes: tuple[str, ...] = ()
     kubelet_health: str = ""
+    image_disk: Disk | None = None
+    image_gc_percent: int = 85
 
 
 @dataclass(frozen=True, slots=True)
@@ -171,7 +180,7 @@ class MemberView:
     ``config`` is None if it could not be read; the view's ``faults`` say why. ``other_data`` is the data path that a
     second source names, if there is an ``other_source``. ``installed`` is the version of etcd's program on the host.
     ``is_newborn`` says that it has begun a new, empty cluster: its answers are left out. ``refusal`` says at which
-    URL it is there but TLS fails, and why.
+    URL it is there but TLS fails, and why. ``etcdctl`` is a path at which that binary runs on the host.
     """
 
     config: EtcdConfig | None = None
@@ -185,6 +194,7 @@ class MemberView:
     live: LiveMember | None = None
     is_newborn: bool = False
     refusal: str = ""
+    etcdctl: str = ""
 
     @property
     def has_quorum(self) -> bool:
@@ -231,6 +241,7 @@ class MasterView:
     ``pods`` are what its kubelet runs from files, ``named`` the files that its units name. ``faults`` say why a
     configuration could not be read or used; ``unfit`` says what else a restore needs and does not find.
     ``restart_ends_pods``: on this worker, the policy `services` also ends containers that have old watches.
+    ``renewal`` is the command that renews its control plane's certificates, if the distribution has one.
     """
 
     host: str
@@ -246,6 +257,7 @@ class MasterView:
     faults: tuple[Finding, ...] = ()
     unfit: tuple[Finding, ...] = ()
     restart_ends_pods: bool = False
+    renewal: tuple[str, ...] = ()
 
 
 def owner_of(view: MasterView, all_masters: Iterable[MasterView]) -> str:

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from enum import StrEnum
 
 from orchestrator.etcd.frozen import Frozen
 
 OVERRIDABLE = (
+    "alarm-auth",
     "api-server",
     "certificate-expiry",
     "certificate-unread",
@@ -15,6 +16,7 @@ OVERRIDABLE = (
     "clock",
     "corrupt-alarm",
     "data-unused",
+    "encryption-differs",
     "encryption-key",
     "etcd-servers",
     "join-refused",
@@ -47,7 +49,11 @@ class Severity(StrEnum):
 
 
 class Finding(Frozen):
-    """A check's verdict. A blocker means no plan, unless the operator overrides it by ``name``."""
+    """A check's verdict. A blocker means no plan, unless the operator overrides it by ``name``.
+
+    A warning with ``checked`` false says that the check could not run. ``hosts`` are set instead of ``host`` if one
+    cause affects several.
+    """
 
     name: str
     severity: Severity
@@ -56,6 +62,8 @@ class Finding(Frozen):
     remedy: str = ""
     can_override: bool = False
     exit_code: int = 3
+    checked: bool = True
+    hosts: tuple[str, ...] = ()
 
 
 def block(name: str, host: str, what: str, remedy: str, *, can_override: bool = False) -> Finding:
@@ -66,6 +74,16 @@ def block(name: str, host: str, what: str, remedy: str, *, can_override: bool = 
 def warn(name: str, host: str, what: str, remedy: str) -> Finding:
     """A finding that the plan shows. It does not prevent the plan."""
     return Finding(name=name, severity=Severity.WARN, host=host, what=what, remedy=remedy)
+
+
+def unchecked(name: str, host: str, what: str, remedy: str) -> Finding:
+    """Report that a check could not run. ``what`` names the open question and the reason."""
+    return warn(name, host, f"not checked: {what}", remedy).model_copy(update={"checked": False})
+
+
+def on_hosts(finding: Finding, hosts: Sequence[str]) -> Finding:
+    """Return one finding for a cause that these hosts share."""
+    return finding.model_copy(update={"host": hosts[0]} if len(hosts) == 1 else {"hosts": tuple(hosts)})
 
 
 def overridden(finding: Finding, overrides: frozenset[str]) -> Finding:

@@ -90,7 +90,8 @@ class Look(Frozen):
 
 class Probe(Frozen):
     """A question with a pure judge. It is asked every ``poll_s``, must become true within ``wait_s``, and must stay
-    true for ``dwell_s``, counted from the barrier of phase ``since`` if this attempt has passed it."""
+    true for ``dwell_s``, counted from the barrier of phase ``since`` if this attempt has passed it. With ``in_turn``,
+    members that serve are hashed one after another: see `engine.looks`."""
 
     looks: tuple[Look, ...]
     judge: Judge = Judge.EXIT
@@ -98,6 +99,7 @@ class Probe(Frozen):
     dwell_s: float = 0.0
     since: PhaseName | None = None
     poll_s: float = 0.3
+    in_turn: bool = False
     expect: dict[str, str] = Field(default_factory=dict)
 
 
@@ -269,7 +271,7 @@ class Plan(Frozen):
     def predicted_ids(self) -> ClusterIds:
         """The ids after a restore with the members' peer URLs and this run's cluster token, or the manifests' token."""
         token = self.token or next((fact.token for fact in self.facts), "")
-        return predict_ids({name: (url,) for name, url in self.members.items()}, token)
+        return predict_ids({name: urls.split(",") for name, urls in self.members.items()}, token)
 
     @property
     def restored(self) -> Restored | None:

@@ -14,7 +14,7 @@ from orchestrator.core import timeouts
 from orchestrator.core.hosts.distro import Distro
 from orchestrator.core.hosts.view import MasterView
 from orchestrator.core.inventory.inventory import Inventory
-from orchestrator.core.model.plan import Phase, Probe, Step
+from orchestrator.core.model.plan import Phase, Probe, Step, ToolFile
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.plans.master import Master, masters_of
 from orchestrator.core.plans.rejoin import Rejoin
@@ -32,6 +32,7 @@ class Join:
     run: str
     laptop: str
     host: str
+    brought: ToolFile | None = None
 
     def phases(self) -> tuple[Phase, ...]:
         """The phases of a restore that one member needs."""
@@ -43,7 +44,7 @@ class Join:
             title = "prove that all members agree"
             start = Phase(name=PhaseName.START, title=title, barrier=self._equal, destructive=True)
             return (*before, self._order(), start, self._release())
-        rejoin = Rejoin(self._failed, self._others, self.distro, self.inventory.policies.stop_timeout)
+        rejoin = Rejoin(self._failed, self._others, self.distro, self.inventory.policies.stop_timeout, self.brought)
         after = (rejoin.start(self._equal), *rejoin.api(), self._release(*rejoin.let_go()))
         return (*before, *rejoin.before(), *after)
 
@@ -87,7 +88,7 @@ class Join:
         clusters = {
             view.member.live.cluster_id for name, view in self.views.items() if name != self.host and view.member.live
         }
-        return equal(self._masters, {"cluster_id": clusters.pop()} if len(clusters) == 1 else {})
+        return equal(self._masters, {"cluster_id": clusters.pop()} if len(clusters) == 1 else {}, serving=True)
 
     def _release(self, *before: Step) -> Phase:
         steps = (*before, *(release_step(master) for master in self._masters))

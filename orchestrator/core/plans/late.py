@@ -49,7 +49,7 @@ def mark_by_quorum(
 
 def _are_self_contained(inventory: Inventory, masters: Sequence[Master]) -> bool:
     """If the old cluster has the same members as the restored one, late masters are a minority of it, too."""
-    restored = {master.etcd.peer_url for master in masters}
+    restored = {url for master in masters for url in master.etcd.peer_urls.split(",")}
     old = [live.members.values() for master in masters if (live := master.view.member.live)]
     return (
         not inventory.api_hosts

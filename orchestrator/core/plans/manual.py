@@ -13,6 +13,7 @@ from types import MappingProxyType
 
 from orchestrator.core import timeouts
 from orchestrator.core.hosts.etcd_tools import Tool, ToolPlace, best_tool
+from orchestrator.core.hosts.needs import full_name
 from orchestrator.core.hosts.questions import client_values
 from orchestrator.core.hosts.view import owner_of
 from orchestrator.core.model.call import Script
@@ -57,11 +58,11 @@ class Manual:
 
         A manifest may list more: etcd ignores its `--initial-cluster` if there is a log (etcd 3.5,
         server/etcdserver/bootstrap.go)."""
-        return {master.etcd.member: master.etcd.peer_url for master in self.masters}
+        return {master.etcd.member: master.etcd.peer_urls for master in self.masters}
 
     @property
     def expected(self) -> Restored:
-        ids = predict_ids({name: (url,) for name, url in self.initial_cluster.items()}, self.token)
+        ids = predict_ids({name: urls.split(",") for name, urls in self.initial_cluster.items()}, self.token)
         return restored_from(self.snapshot, self.bump, ids.cluster)
 
     def stage(self, master: Master) -> Iterable[Step]:
@@ -97,6 +98,7 @@ class Manual:
                 "place": tool.place.value,
                 "path": tool.path,
                 "version": tool.version,
+                **({"full_image": full_name(tool.path)} if tool.place is ToolPlace.IMAGE else {}),
                 "member": master.etcd.member_path,
                 "copy": master.tool,
             },
@@ -113,7 +115,8 @@ class Manual:
 
     def _restore_values(self, master: Master) -> dict[str, str]:
         etcd, watched = master.etcd, master.view.member.has_quorum
-        cluster = ",".join(f"{name}={url}" for name, url in sorted(self.initial_cluster.items()))
+        members = sorted(self.initial_cluster.items())
+        cluster = ",".join(f"{name}={url}" for name, urls in members for url in urls.split(","))
         return client_values(etcd) | {
             "tool": master.tool,
             "snapshot": master.snapshot,
@@ -124,7 +127,7 @@ class Manual:
             "name": etcd.member,
             "cluster": cluster,
             "token": self.token,
-            "peer_url": etcd.peer_url,
+            "peer_url": etcd.peer_urls,
             "owner": owner_of(master.view, (other.view for other in self.masters)),
             "client_url": etcd.gateway_url if watched else "",
         }

@@ -13,11 +13,12 @@ from dataclasses import dataclass
 
 from orchestrator.core import timeouts
 from orchestrator.core.hosts.distro import Distro
+from orchestrator.core.hosts.needs import program_values
 from orchestrator.core.hosts.network import peer_address
 from orchestrator.core.hosts.questions import client_values, peer_values
 from orchestrator.core.hosts.view import owner_of
 from orchestrator.core.model.call import Exec
-from orchestrator.core.model.plan import Order, Phase, Probe, Step
+from orchestrator.core.model.plan import Order, Phase, Probe, Push, Step, ToolFile
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.plans.api import ApiStart
 from orchestrator.core.plans.master import Master
@@ -28,12 +29,14 @@ from orchestrator.etcd.versions import minor
 
 @dataclass(frozen=True, slots=True)
 class Rejoin:
-    """Plans the rejoin of ``failed``. The first of the ``others`` is asked to remove and to add it."""
+    """Plans the rejoin of ``failed``. The first of the ``others`` is asked to remove and to add it. ``brought`` is
+    the operator's own etcd binary."""
 
     failed: Master
     others: tuple[Master, ...]
     distro: Distro
     stop_timeout_s: int
+    brought: ToolFile | None = None
 
     @property
     def services(self) -> Services:
@@ -104,13 +107,21 @@ class Rejoin:
         step = script_step(
             StepName.STAGE_ETCD,
             self.failed,
-            f"copy etcd's program from the image {etcd.image}",
-            {"image": etcd.image, "program": self.failed.program},
+            "check that it runs here" if self.brought else f"copy etcd's program from the image {etcd.image}",
+            program_values(etcd, self.failed.program, is_brought=bool(self.brought)),
             timeout_s=timeouts.COPY_S,
             rerunnable=True,
             undo="remove the copy",
         )
-        return make_phase(PhaseName.STAGE, (step,), title="find etcd's program", barrier=barrier)
+        return make_phase(PhaseName.STAGE, (*self._bring(), step), title="find etcd's program", barrier=barrier)
+
+    def _bring(self) -> Iterable[Step]:
+        if self.brought:
+            host, file = self.failed.name, self.brought
+            push = Push(path=self.failed.program, sha256=file.sha256, size_bytes=file.size_bytes)
+            yield Step(
+                id=f"{StepName.STAGE_TOOL}/{host}", host=host, title=f"copy {file.path}", act=push, rerunnable=True
+            )
 
     def _stop(self) -> Phase:
         steps = tuple(self.services.stop_steps(self.failed))
@@ -149,6 +160,7 @@ class Rejoin:
             {
                 "name": failed.etcd.member,
                 "peer_url": failed.etcd.peer_url,
+                "peer_urls": failed.etcd.peer_urls,
                 "member": asked.etcd.member_path,
                 "learner": "yes" if self.learns else "",
                 **client_values(asked.etcd),
@@ -197,6 +209,7 @@ class Rejoin:
             "name": etcd.member,
             "revision": str(newest),
             "others": " ".join(others),
+            "peer_urls": etcd.peer_urls,
             "flags": etcd.join_flags,
         }
 

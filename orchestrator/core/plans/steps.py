@@ -135,15 +135,16 @@ def joined(*probes: Probe) -> Probe:
     return Probe(looks=tuple(asked for probe in probes for asked in probe.looks))
 
 
-def equal(masters: Iterable[Master], expect: dict[str, str]) -> Probe:
-    """Asks whether the members have equal data and a quorum: see `core.proof.agreement`."""
-    looks = tuple(Look(host=master.name, call=_agree(master)) for master in masters)
-    return Probe(looks=looks, judge=Judge.EQUAL, wait_s=timeouts.PROVEN_WAIT_S, expect=expect)
+def equal(masters: Iterable[Master], expect: dict[str, str], *, serving: bool = False) -> Probe:
+    """Ask whether the members have equal data and a quorum. A hash blocks the writes of ``serving`` members."""
+    looks = tuple(Look(host=master.name, call=_agree(master, "none" if serving else "")) for master in masters)
+    return Probe(looks=looks, judge=Judge.EQUAL, wait_s=timeouts.PROVEN_WAIT_S, expect=expect, in_turn=serving)
 
 
-def _agree(master: Master) -> Script:
+def _agree(master: Master, hash_at: str) -> Script:
     etcd = master.etcd
     where = {"state": master.state, "run": master.run, "data": etcd.data, "member": etcd.member_path}
+    where |= {"hash_at": hash_at} if hash_at else {}
     return look("start/is_equal.sh", where | peer_values(etcd) | client_values(etcd))
 
 

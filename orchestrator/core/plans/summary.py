@@ -59,7 +59,7 @@ def restored_members(inventory: Inventory, views: Mapping[str, MasterView], stra
     it restores; the vendor's agent lists every member of the manifests, also lost ones."""
     known = [etcd for host in inventory.masters if (etcd := views[host.name].member.config)]
     listed = {name: url for etcd in known for name, url in etcd.membership.items()} if strategy == "aided" else {}
-    return listed | {etcd.member: etcd.peer_url for etcd in known}
+    return listed | {etcd.member: etcd.peer_urls for etcd in known}
 
 
 def never_start(inventory: Inventory, strategy: StrategyName, members: Sized = ()) -> tuple[str, ...]:

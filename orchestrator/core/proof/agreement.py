@@ -37,7 +37,7 @@ class MemberAnswers:
 
 FACTS = {
     "lib/hashkv.sh": "hashkv_round round",
-    "start/is_equal.sh": "armed files hashkv_now health last_words members returned",
+    "start/is_equal.sh": "armed files hashkv_now hashkv_round health last_words members returned round",
 }
 
 
@@ -56,12 +56,12 @@ def read_answers(text: str) -> MemberAnswers:
     )
 
 
-def judge_equal(shown: Mapping[str, MemberAnswers], expect: Mapping[str, str]) -> Verdict:
+def judge_equal(shown: Mapping[str, MemberAnswers], expect: Mapping[str, str], *, hashed: bool = True) -> Verdict:
     """Judge whether the members agree.
 
     Yes if all answer with a quorum, with one cluster id (``expect["cluster_id"]`` if the old one is known) and one
     HashKV at one revision; if each runs on the files that were put back; and if no restore is armed for the next
-    start.
+    start. Answers that are not ``hashed`` show only whether it is time to compare.
     """
     wrong = {host: reason for host, it in shown.items() if (reason := _why_wrong(it, expect.get("cluster_id", "")))}
     if wrong:
@@ -71,6 +71,10 @@ def judge_equal(shown: Mapping[str, MemberAnswers], expect: Mapping[str, str]) -
     clusters = {it.cluster_id for it in shown.values()}
     if len(clusters) > 1:
         return Verdict(Answer.WRONG, dict.fromkeys(shown, f"different cluster ids: {', '.join(sorted(clusters))}"))
+    if not hashed:
+        return Verdict(Answer.YES)
+    if silent := {host: no_answer(member.last_words) for host, member in shown.items() if not member.hashes}:
+        return Verdict(Answer.NO, silent)
     verdict = judge_hashes({host: it.hashes for host, it in shown.items()})
     return replace(verdict, details={"cluster_id": clusters.pop(), **verdict.details}) if verdict.details else verdict
 
@@ -85,7 +89,7 @@ def _why_wrong(it: MemberAnswers, cluster_id: str) -> str:
 
 
 def _why_not_yet(it: MemberAnswers) -> str:
-    if not it.hashes or not it.cluster_id:
+    if not it.cluster_id:
         return no_answer(it.last_words)
     if it.armed:
         return f"{it.armed.split()[0]} is still in the data volume"

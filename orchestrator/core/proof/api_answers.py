@@ -38,9 +38,10 @@ class ApiAnswers(Frozen):
     """What one host's API server said.
 
     ``unasked`` says why only `/readyz` was asked; ``fault`` why the others have no answer. ``counts`` has objects by
-    `GROUP/RESOURCE`, None if it is not served. ``renewed`` are the node leases that a watch delivered. ``nodes`` are
+    `GROUP/RESOURCE`, None if it was not listed. ``renewed`` are the node leases that a watch delivered. ``nodes`` are
     the Nodes with their status as kubectl shows it. ``leaders`` are the revisions of the leases of controller-manager
-    and scheduler, None if there is no such lease.
+    and scheduler, None if there is no such lease. ``errors`` has HTTP's status and message for each resource that is
+    served but could not be listed.
     """
 
     host: str
@@ -48,6 +49,7 @@ class ApiAnswers(Frozen):
     unasked: str = ""
     fault: str = ""
     counts: dict[str, int | None] = Field(default_factory=dict)
+    errors: dict[str, str] = Field(default_factory=dict)
     renewed: tuple[str, ...] = ()
     nodes: dict[str, str] = Field(default_factory=dict)
     leaders: dict[str, int | None] = Field(default_factory=dict)
@@ -134,6 +136,7 @@ def read_api(host: str, printed: str) -> ApiAnswers:
     return found.model_copy(
         update={
             "counts": dict(_counts(facts.get("counts", ""))),
+            "errors": dict(_errors(facts.get("counts", ""))),
             "renewed": tuple(facts.get("renewed", "").split()),
             "nodes": nodes,
             "leaders": leaders,
@@ -161,6 +164,13 @@ def _counts(text: str) -> Iterable[tuple[str, int | None]]:
     for line in text.splitlines():
         resource, status, number = (*line.split(" "), "", "")[:3]
         yield resource, whole_number(number, None) if status == "200" else None
+
+
+def _errors(text: str) -> Iterable[tuple[str, str]]:
+    for line in text.splitlines():
+        resource, status, _, message = (*line.split(" ", 3), "", "", "")[:4]
+        if status not in ("200", "404"):  # only 404 means that no API serves it
+            yield resource, printable(f"HTTP {status or '000'} {message}".strip()[:220])
 
 
 def _revision(body: str) -> int | None:

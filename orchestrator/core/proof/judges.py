@@ -22,7 +22,7 @@ from orchestrator.etcd.members import AnswerError, Range, parse_members, parse_r
 from orchestrator.etcd.objects import ObjectError
 
 
-def judge(probe: Probe, outputs: Sequence[Output]) -> Verdict:
+def judge(probe: Probe, outputs: Sequence[Output], *, hashed: bool = True) -> Verdict:
     """Return the verdict on a probe; ``outputs`` are the answers to its looks, in the same order."""
     answers = [(look.host, output) for look, output in zip(probe.looks, outputs, strict=True)]
     if probe.judge is Judge.NODE:  # the answers of some masters are enough
@@ -34,7 +34,7 @@ def judge(probe: Probe, outputs: Sequence[Output]) -> Verdict:
     if probe.judge is Judge.EXIT:
         return _judge_exit(answers)
     if probe.judge is Judge.EQUAL:
-        return judge_equal({host: read_answers(output.text) for host, output in answers}, probe.expect)
+        return judge_equal({host: read_answers(output.text) for host, output in answers}, probe.expect, hashed=hashed)
     expected = Restored.of_texts(probe.expect)
     shown = {host: read_shown(output) for host, output in answers}
     if probe.judge is Judge.MEMBER:

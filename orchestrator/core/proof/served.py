@@ -11,7 +11,7 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.proof.api_answers import ApiAnswers, expected_counts
-from orchestrator.core.proof.evidence import Evidence
+from orchestrator.core.proof.evidence import Evidence, StaleKind
 from orchestrator.core.text import listed
 from orchestrator.errors import NextStep, program
 from orchestrator.etcd.api_groups import served_as
@@ -33,12 +33,15 @@ class ApiFailure(Frozen):
 
 class Served(Frozen):
     """What the API servers serve. ``counted`` is the number of resources that were compared; ``uncounted`` are those
-    of the snapshot that no API serves under a known name."""
+    of the snapshot that no API serves under a known name. ``unchecked`` says what could not be checked, and why.
+    ``ready_nodes`` are Ready by a lease that was renewed during the proof."""
 
     answers: tuple[ApiAnswers, ...] = ()
     failures: tuple[ApiFailure, ...] = ()
     counted: int = 0
     uncounted: tuple[str, ...] = ()
+    unchecked: tuple[str, ...] = ()
+    ready_nodes: int = 0
 
     @property
     def asked(self) -> tuple[ApiAnswers, ...]:
@@ -69,12 +72,73 @@ def judge_served(
     counted = {name for name in expected if any(it.counts.get(served[name]) is not None for it in asked)}
     now = {row.resource: row.now for row in evidence.resources} if evidence else {}
     wrong = _counts_that_differ(asked, {name: (served[name], expected[name]) for name in sorted(counted)}, now)
+    differences, unchecked = tuple(wrong), list(_without_baseline(plan, asked, proof))
+    if evidence and evidence.missing:  # without etcd's own numbers, a client may simply have written since
+        unchecked += [f"{failure}; {evidence.missing[0]}" for failure in differences]
+        differences = ()
+    refused = {name for name in expected if any(served[name] in server.errors for server in asked)}
+    renewed = {name for server in asked for name in server.renewed if _is_ready(server.nodes.get(name, ""))}
     return Served(
         answers=tuple(answers),
-        failures=(*judge_alive(plan, answers, proof), *wrong),
+        failures=(*judge_alive(plan, answers, proof), *differences, *_dead_endpoints(evidence)),
         counted=len(counted),
-        uncounted=tuple(sorted(expected.keys() - counted)) if asked else (),
+        uncounted=tuple(sorted(expected.keys() - counted - refused)) if asked else (),
+        unchecked=tuple(dict.fromkeys((*_unchecked(answers, renewed), *unchecked))),
+        ready_nodes=len(renewed),
     )
+
+
+def _unchecked(answers: Sequence[ApiAnswers], renewed: set[str]) -> Iterator[str]:
+    hosts: dict[str, list[str]] = {}
+    for server in answers:
+        if server.unasked:
+            hosts.setdefault(server.unasked, []).append(server.host)
+    for why, names in hosts.items():
+        yield f"objects, watches, controllers and Nodes on {listed(names)}: {why}"
+    asked = [server for server in answers if server.is_asked]
+    for resource, error in (item for server in asked for item in server.errors.items()):
+        if not _is_fault(error):
+            yield f"{resource.lstrip('/')}: {error}"
+    for name in ("kube-controller-manager", "kube-scheduler") if asked else ():
+        if all(server.leaders.get(name) is None for server in asked):
+            yield f"{name}: it has no lease to renew"
+    if asked and not renewed:
+        yield "watches: no Node renewed its lease"
+
+
+def _without_baseline(plan: Plan, asked: Sequence[ApiAnswers], proof: Mapping[str, str]) -> Iterator[str]:
+    if asked and not plan.restored and not proof.get("revision"):
+        yield "controllers: an earlier attempt started etcd, so it is unknown which of their renewals are new"
+
+
+def _is_fault(error: str) -> bool:
+    """Return whether an error is the API server's own. A webhook's pod may simply not have started yet."""
+    return error.startswith("HTTP 5") and "conversion webhook" not in error
+
+
+def _unreadable(asked: Sequence[ApiAnswers]) -> Iterator[ApiFailure]:
+    for server in asked:
+        for resource, error in server.errors.items():
+            if _is_fault(error):
+                group, _, kind = resource.partition("/")
+                what = f"its API server cannot list {resource.lstrip('/')}: {error}"
+                kubectl = ("get", f"{kind}.{group}".strip("."), "--all-namespaces")
+                remedy = "an encryption key may be missing: read the API server's log on this host"
+                yield ApiFailure(host=server.host, what=what, remedy=remedy, kubectl=kubectl)
+
+
+def _dead_endpoints(evidence: Evidence | None) -> Iterator[ApiFailure]:
+    """Report leases of API servers that came with the snapshot and are not renewed. Most expire within 15 s."""
+    for lease in evidence.stale if evidence else ():
+        if lease.kind is StaleKind.API_SERVER:
+            what = f"the Service `kubernetes` still sends clients to {lease.name}, where no API server renews its lease"
+            remedy = f"on {lease.host}, run: {lease.command}"
+            yield ApiFailure(host="", what=what, remedy=remedy, kubectl=("get", "endpointslices", "kubernetes"))
+
+
+def may_be_transient(plan: Plan, served: Served, proof: Mapping[str, str]) -> bool:
+    """Return whether only the comparison with etcd has failed: objects and leases come and go while it is made."""
+    return bool(served.failures) and not judge_alive(plan, served.answers, proof)
 
 
 def judge_alive(plan: Plan, answers: Sequence[ApiAnswers], proof: Mapping[str, str]) -> tuple[ApiFailure, ...]:
@@ -86,12 +150,12 @@ def judge_servers(plan: Plan, answers: Sequence[ApiAnswers]) -> tuple[ApiFailure
     """What is wrong with API servers, watches and Nodes. Leaves out the controllers, which come back last."""
     asked = [it for it in answers if it.is_asked]
     gone = {host.node for host in (*plan.inventory.left_out, *plan.inventory.skipped)}
-    return (*_silent(answers), *_nodes_down(asked, gone), *_stale_watches(asked, gone))
+    return (*_silent(answers), *_unreadable(asked), *_nodes_down(asked, gone), *_stale_watches(asked, gone))
 
 
 def _silent(answers: Sequence[ApiAnswers]) -> Iterator[ApiFailure]:
     for it in answers:
-        if not it.is_ready and not it.unasked:
+        if not it.is_ready and not it.unasked and not it.fault:
             what = f"its API server is not ready: {it.readyz or 'no answer'}"
             yield ApiFailure(host=it.host, what=what, remedy=_READ_LOG, kubectl=_SHOW_READY)
         elif it.fault:
@@ -143,7 +207,10 @@ def _counts_that_differ(
     for it in asked:
         for name, (served, snapshot) in expected.items():
             count, held = it.counts.get(served), now.get(name, snapshot)
-            if count is not None and not min(snapshot, held) <= count <= max(snapshot, held):
+            if count is None and served not in it.errors:  # another API server has counted it
+                what = f"its API server does not serve {name}"
+                yield ApiFailure(host=it.host, what=what, remedy=_RESTART, kubectl=("api-resources",))
+            elif count is not None and not min(snapshot, held) <= count <= max(snapshot, held):
                 changed = f", etcd {held:,}" if held != snapshot else ""
                 what = f"its API server has {count:,} {name}, the snapshot {snapshot:,}{changed}"
                 group, _, kind = served.partition("/")

@@ -51,9 +51,10 @@ class LogOf(Frozen):
 
 class SalvageDocument(_TakenDocument):
     """A salvaged snapshot. ``candidates`` are the masters with data, the best first. ``silent`` are those that
-    could not be asked, with the reason: they may have newer writes."""
+    could not be asked, with the reason: they may have newer writes. ``may_be_missing`` is set if no log was usable."""
 
     kind: Literal["salvage"] = "salvage"
+    may_be_missing: str = ""
     candidates: tuple[LogOf, ...]
     silent: dict[str, str]
 

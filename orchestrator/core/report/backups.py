@@ -26,6 +26,8 @@ def backup_lines(
         ("content", f"revision {snapshot.revision}, {count(snapshot.live_keys, 'key')}, HashKV {snapshot.hash_kv}"),
         ("from", f"{facts.host} ({facts.member}), etcd {facts.etcd_version}"),
     ]
+    if not snapshot.kube_system_uid:
+        lines.append(("warning", "the snapshot has no namespace kube-system: this may not be Kubernetes' main etcd"))
     if not facts.has_quorum:
         lines.append(("no quorum", f"this is what {facts.host} alone had; the others may have newer writes"))
     lines += [("not from", f"{host}: {why}") for host, why in failed.items()]

@@ -91,6 +91,8 @@ class CheckDocument(Document):
     ok: bool
     hosts: tuple[str, ...]
     findings: tuple[Finding, ...]
+    diagnosis: str = ""
+    next: str = Field("", description="The least destructive command that follows from the diagnosis.")
 
 
 class WayOn(Frozen):

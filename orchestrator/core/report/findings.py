@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 
 from orchestrator.core.model.finding import Finding, Severity
@@ -33,7 +34,7 @@ def gathered(findings: Iterable[Finding], rest_is: str = "--json shows all") -> 
     for (severity, _), groups in kinds.items():
         shown = groups if severity == Severity.BLOCK else groups[:MOST]
         for group in shown:
-            yield listed([it.host for it in group if it.host]) or CLUSTER, group[0]
+            yield listed([it.host for it in group if it.host] or group[0].hosts) or CLUSTER, group[0]
         if rest := [it for group in groups[len(shown) :] for it in group]:
             what = f"the same on {listed([it.host for it in rest])}; {rest_is}"
             yield f"{len(rest):,} more", rest[0].model_copy(update={"what": what})
@@ -50,9 +51,12 @@ def remedy_words(finding: Finding) -> str:
 
 def findings_footer(findings: Sequence[Finding], hosts: Sequence[str] = ()) -> str:
     """`1 blocker, 2 warnings; 4 of 5 hosts are fine.`"""
-    found = {severity: sum(1 for finding in findings if finding.severity is severity) for severity in Severity}
-    words = f"{count(found[Severity.BLOCK], 'blocker')}, {count(found[Severity.WARN], 'warning')}"
-    if not hosts:
-        return f"{words}."
-    troubled = {finding.host for finding in findings if finding.severity is not Severity.INFO}
+    results = Counter(finding.severity for finding in findings if finding.checked)
+    words = f"{count(results[Severity.BLOCK], 'blocker')}, {count(results[Severity.WARN], 'warning')}"
+    if not_checked := sum(not finding.checked for finding in findings):
+        words += f", {not_checked} not checked"
+    problems = [finding for finding in findings if finding.severity is not Severity.INFO]
+    troubled = {host for finding in problems for host in (finding.host, *finding.hosts)}
+    if not hosts or any(not (finding.host or finding.hosts) for finding in problems):
+        return f"{words}."  # a problem of the whole cluster leaves no host fine
     return f"{words}; {sum(1 for host in hosts if host not in troubled)} of {count(len(hosts), 'host')} are fine."

@@ -45,7 +45,7 @@ from orchestrator.core.snapshots.backups import BackupFacts, Kept
 from orchestrator.core.snapshots.consistency import SameContent
 from orchestrator.core.snapshots.host_changes import FileState
 from orchestrator.core.snapshots.host_files import Archived
-from orchestrator.core.snapshots.salvage import Candidate
+from orchestrator.core.snapshots.salvage import Candidate, may_be_missing
 from orchestrator.core.snapshots.schedule_status import BackupStatus
 from orchestrator.core.text import at_utc
 from orchestrator.errors import OrchestratorError
@@ -102,10 +102,12 @@ def result_json(
     )
 
 
-def check_json(findings: Sequence[Finding], hosts: Sequence[str] = ()) -> CheckDocument:
+def check_json(
+    findings: Sequence[Finding], hosts: Sequence[str] = (), diagnosis: str = "", following: str = ""
+) -> CheckDocument:
     """The findings of a check of these hosts."""
     is_ok = all(finding.severity is not Severity.BLOCK for finding in findings)
-    return CheckDocument(ok=is_ok, hosts=tuple(hosts), findings=tuple(findings))
+    return CheckDocument(ok=is_ok, hosts=tuple(hosts), findings=tuple(findings), diagnosis=diagnosis, next=following)
 
 
 def status_json(
@@ -152,7 +154,10 @@ def salvage_json(
 ) -> SalvageDocument:
     """A salvaged snapshot."""
     ends = tuple(LogOf(host=it.host, term=it.end.term, index=it.end.index, written_s=it.written_s) for it in candidates)
-    return SalvageDocument(path=path, facts=facts, failed=dict(failed), candidates=ends, silent=dict(silent))
+    missing = may_be_missing(facts) if facts.host in failed else ""
+    return SalvageDocument(
+        may_be_missing=missing, path=path, facts=facts, failed=dict(failed), candidates=ends, silent=dict(silent)
+    )
 
 
 def backup_json(

@@ -95,6 +95,8 @@ def next_command(plan: Plan, result: Result, served: Served | None = None, ident
         return served.next_step
     if result.old_pods:
         return END_OLD_PODS
+    if plan.kind == "schedule":
+        return ours("backup status")
     if plan.kind == "put-back":
         return _after_put_back(plan, identity)
     if plan.kind == "abort" and any(step.name == StepName.COMMIT_OLD_FILES for it in plan.phases for step in it.steps):
@@ -138,6 +140,8 @@ _UNDOES = {
 def _verdict(plan: Plan, result: Result) -> str:
     if plan.kind == "workers":
         return "not all workers are restarted" if result.failed_workers else "the workers are restarted"
+    if plan.kind == "schedule":
+        return "written: the masters' schedules are as shown; no backup has run by them yet"
     if plan.kind == "put-back":
         return "written: every path is as in the archive; no service was started"
     if plan.kind == "join":

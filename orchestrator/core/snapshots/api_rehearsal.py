@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
 from orchestrator.core.hosts.api_calls import Answer, read_answer
@@ -83,10 +83,15 @@ class ApiRehearsal(Frozen):
     unread: tuple[str, ...] = ()
 
 
-def server_options(prefix: str, encryption: str) -> tuple[str, ...]:
-    """The API server's options but its port. ``encryption`` is the path of that configuration, or empty."""
+def server_options(prefix: str, encryption: str, api_flags: Sequence[str] | None = None) -> tuple[str, ...]:
+    """Return the API server's options, except its port.
+
+    ``encryption`` is the path of that configuration, or empty. ``api_flags`` are the master's `--runtime-config` and
+    `--feature-gates`; if there is no master to ask, all beta APIs are turned on.
+    """
     keys = (f"--encryption-provider-config={encryption}",) if encryption else ()
-    return (*_OPTIONS, f"--etcd-prefix={prefix.rstrip('/')}", *keys)
+    apis = ("--runtime-config=api/beta=true", "--feature-gates=AllBeta=true") if api_flags is None else api_flags
+    return (*_OPTIONS, f"--etcd-prefix={prefix.rstrip('/')}", *keys, *apis)
 
 
 def refuse_encrypted(contents: Contents) -> None:

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import hashlib
 from base64 import b64encode
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
 from orchestrator.core import timeouts
@@ -25,12 +26,13 @@ LOG_BYTES_MAX = 72 << 20
 @dataclass(frozen=True, slots=True)
 class Candidate:
     """A master with data of a member. ``log`` is the last file of its log, ``written_s`` the time of its last change in
-    seconds since 1970, 0 if unknown."""
+    seconds since 1970, 0 if unknown. ``sha256`` is that of the file as it was read."""
 
     host: str
     log: str
     end: LogEnd
     written_s: int = 0
+    sha256: str = ""
 
     @property
     def words(self) -> str:
@@ -48,11 +50,20 @@ def read_candidate(view: MasterView, stdout: bytes) -> Candidate:
     """Parse the answer to that look. Raises WalError."""
     name = stdout[:_NAME_BYTES].partition(b"\n")[0]
     log = name.decode("ascii", "replace")
+    digest = hashlib.sha256()
+
+    def hashed() -> Iterator[bytes]:
+        for piece in unpack(memoryview(stdout)[len(name) + 1 :], 2 * LOG_BYTES_MAX):
+            digest.update(piece)
+            yield piece
+
     try:
-        end = read_log_end(log, unpack(memoryview(stdout)[len(name) + 1 :], 2 * LOG_BYTES_MAX))
+        end = read_log_end(log, hashed())
     except AnswerError as error:
         raise WalError(f"its log did not arrive whole: {error}") from error
-    return Candidate(view.host, log, end, view.volume.data_written_s)
+    if end.is_damaged:
+        raise WalError(f"{log} is damaged at byte {end.offset}, after index {end.index}; it may have had newer writes")
+    return Candidate(view.host, log, end, view.volume.data_written_s, digest.hexdigest())
 
 
 def by_length(candidates: Sequence[Candidate]) -> tuple[Candidate, ...]:
@@ -79,10 +90,20 @@ def salvage_values(candidate: Candidate, etcd: EtcdConfig, program: str) -> Mapp
         "member": etcd.member_path,
         "wal": etcd.wal_dir,
         "log": candidate.log,
+        "sha256": candidate.sha256,
+        "quota": str(etcd.quota_bytes),
         "offset": str(candidate.end.offset),
         "record": b64encode(commit_newest(candidate.end)).decode(),
         "seconds": str(timeouts.COPY_S),
     }
+
+
+def may_be_missing(facts: BackupFacts) -> str:
+    """Say what a snapshot may lack that is a member's database without its log."""
+    return (
+        f"this is the database of {facts.host} at index {facts.snapshot.consistent_index}, without its log: it lacks "
+        "the writes that this member had not applied and saved, at least those of its last 100 ms"
+    )
 
 
 def salvage_lines(
@@ -98,6 +119,8 @@ def salvage_lines(
         taken = "taken: " if it.host == facts.host else ""
         lines.append((it.host, f"{taken}{it.words}{f'; {failed[it.host]}' if it.host in failed else ''}"))
     known = {it.host for it in candidates}
-    lines += [(host, f"no data: {why}") for host, why in failed.items() if host not in known]
+    if facts.host in failed:
+        lines.append(("may be missing", may_be_missing(facts)))
+    lines += [(host, f"no usable log: {why}") for host, why in failed.items() if host not in known]
     lines += [(host, f"not asked, and it may have newer writes: {why}") for host, why in silent.items()]
     return tuple(lines)

@@ -1,5 +1,5 @@
 # Runs etcd with an empty folder until it has joined the others and holds their data, then stops it.
-# values: program member [wal] [staged_wal] owner name peer_url peer_address revision others
+# values: program member [wal] [staged_wal] owner name peer_url peer_address revision others [peer_urls]
 # values: [runs_as] [peer_ca] [peer_cert] [peer_key] flags...
 #   wal          a log in a folder of its own. etcd writes it into STAGED_WAL first: it would delete WAL itself, and all
 #                that was set aside there, and fail if that is a mount point (etcd 3.5, server/storage/wal/wal.go, renameWAL)
@@ -37,9 +37,9 @@ members() { # NAME=PEER_URL,... as the first of the others that answers says; a 
     for other in $others; do
         fetch GET "${other%=*}/members" "${other##*=}" "$peer_ca" "$peer_cert" "$peer_key" 2>/dev/null | tr '{' '\n' | grep peerURLs |
             while read -r line; do
-                url=${line#*'"peerURLs":["'} url=${url%%\"*} called=${line#*'"name":"'} called=${called%%\"*}
-                [ "$url" != "$peer_url" ] || called=$name
-                printf '%s=%s,' "$called" "$url"
+                urls=${line#*'"peerURLs":["'} urls=${urls%%\"]*} called=${line#*'"name":"'} called=${called%%\"*}
+                [ "${urls%%\"*}" != "$peer_url" ] || called=$name
+                echo "$urls" | tr -d '"' | tr , '\n' | while read -r url; do printf '%s=%s,' "$called" "$url"; done
             done | grep . && return
     done
     return 1
@@ -49,10 +49,10 @@ cluster=${cluster%,}
 case ,$cluster, in *",$name=$peer_url,"*) ;; *) echo "the others do not list $name at $peer_url: $cluster"; exit 1 ;; esac
 
 set -- --name "$name" --data-dir "$data" --initial-cluster "$cluster" --initial-cluster-state existing \
-    --initial-advertise-peer-urls "$peer_url" --listen-client-urls "unix://$socket" "$@"
+    --initial-advertise-peer-urls "${peer_urls:-$peer_url}" --listen-client-urls "unix://$socket" "$@"
 [ -z "$wal" ] || set -- "$@" --wal-dir "$staged_wal"
 [ -z "$peer_ca" ] || set -- "$@" --peer-trusted-ca-file "$peer_ca"
-[ -z "$peer_cert" ] || set -- "$@" --peer-cert-file "$peer_cert" --peer-key-file "$peer_key"
+[ -z "$peer_cert" ] || set -- --peer-cert-file "$peer_cert" --peer-key-file "$peer_key" "$@" # FLAGS may name others
 umask 077
 mkdir -p "$data" && cd "$data" || exit 1
 [ -z "$wal" ] || give_wal_folder "$wal" "$owner" || { echo "cannot give $wal to $user"; exit 1; }

@@ -1,5 +1,7 @@
 # Makes the cluster forget one member, NAME at PEER_URL, and add it again: as a new member, with a new id, not started yet.
 # values: name peer_url client_url client_address client_ca client_cert client_key peer_cert peer_key member [learner]
+# values: [peer_urls]
+#   peer_urls     all of its peer URLs, joined by commas, if it has more than PEER_URL
 #   client_url    and what follows: of this host's member, which is asked; MEMBER is its folder
 #   learner       not empty: it does not vote until it is promoted, so that the others keep their quorum meanwhile
 #   RUN/members   it is done: from then on the new member may have started, and must not be removed again
@@ -19,10 +21,11 @@ remove() {
     if [ -z "$etcdctl" ]; then gateway remove "{\"ID\":\"$1\"}"; else by_etcdctl member remove "$(printf %x "$1")"; fi
 }
 add() {
+    urls=${peer_urls:-$peer_url}
     if [ -z "$etcdctl" ]; then
-        gateway add "{\"peerURLs\":[\"$peer_url\"]${learner:+,\"isLearner\":true}}"
+        gateway add "{\"peerURLs\":[\"$(echo "$urls" | sed 's/,/","/g')\"]${learner:+,\"isLearner\":true}}"
     else
-        by_etcdctl member add "$name" --peer-urls "$peer_url" ${learner:+--learner}
+        by_etcdctl member add "$name" --peer-urls "$urls" ${learner:+--learner}
     fi
 }
 said=

@@ -5,6 +5,14 @@ hashkv() {
     [ "$?" != 28 ] || return 0 # it is silent, and has not refused
     if [ -n "$said" ] || [ "$1" = 0 ]; then printf '%s' "$said"; else refusal "$1"; fi
 }
+# hashkv_when_reached REVISION: the same, but waits a few seconds for a member that is behind. A refusal costs nothing.
+hashkv_when_reached() {
+    for _ in 1 2 3 4 5; do
+        answer=$(hashkv "$1")
+        case $answer in *'future revision'*) sleep 1 ;; *) break ;; esac
+    done
+    printf '%s' "$answer"
+}
 # refusal REVISION: etcd 3.4 only hangs up if it has no hash at a revision. This says what later versions say then.
 refusal() {
     newest=$(hashkv 0)

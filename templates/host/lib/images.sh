@@ -1,11 +1,14 @@
 # Which images the container runtimes of this host have.
 # find_images HUNG: must be called first. Only a runtime that is up is asked, because a question would start it, and none
 # of those in HUNG, because each question would wait. containerd lists all its images as fast as it says whether it has one.
+# If RUNTIME names the one that kubelet uses, no other counts.
 find_images() {
     runtimes='' silent=$1
     set -- docker containerd crio
     for state in $(systemctl is-active docker.service containerd.service crio.service 2>/dev/null); do
-        case $state/$silent in */*"$1"*) ;; active/*) runtimes="$runtimes $1" ;; esac
+        if [ "${runtime:-$1}" = "$1" ]; then
+            case $state/$silent in */*"$1"*) ;; active/*) runtimes="$runtimes $1" ;; esac
+        fi
         shift
     done
     case $runtimes in *containerd*) images=$(timeout 5 ctr --namespace k8s.io images ls --quiet 2>/dev/null) || images=unknown ;; esac
@@ -13,8 +16,8 @@ find_images() {
 has_image() { # NAME...: whether a runtime has it under one of these names; 2 if one that may have it does not say
     found=1
     [ -n "$runtimes" ] && [ -z "$silent" ] || found=2
-    for runtime in $runtimes; do
-        "in_$runtime" "$@"
+    for asked in $runtimes; do
+        "in_$asked" "$@"
         case $? in 0) return 0 ;; 1) ;; *) found=2 ;; esac
     done
     return "$found"

@@ -6,6 +6,8 @@ kubelet_facts() {
     [ -n "$settings" ] || return 0
     kubelet_endpoint | fact kubelet_endpoint
     kubelet_flag hostname-override | fact kubelet_name
+    static_pod_path
+    image_collection
     kubeconfig=$(kubelet_flag kubeconfig)
     kubeconfig=${kubeconfig:-/etc/kubernetes/kubelet.conf}
     if [ -r "$kubeconfig" ] && command -v openssl >/dev/null; then
@@ -39,4 +41,32 @@ kubelet_endpoint() { # a flag overrides the configuration file; `docker` is dock
     elif ! kubelet_flag container-runtime-endpoint; then
         grep -sho 'containerRuntimeEndpoint"*:[^,]*' "$(kubelet_flag config)"
     fi
+}
+kubelet_setting() { # KEY: its last value in the configuration file and its drop-ins, in YAML or JSON
+    drop_ins=$(kubelet_flag config-dir)
+    cat "$(kubelet_flag config)" "${drop_ins:-/dev/null}"/*.conf 2>/dev/null | sed 's/#.*//' | tr -d "\"'\r" |
+        grep -oE "(^|[ ,{])$1 *: *[^ ,}]+" | tail -n 1 | sed 's/^[^:]*: *//'
+}
+static_pod_path() { # a fact only if kubelet is known to read another directory than MANIFESTS, or none
+    [ -n "$manifests" ] || return 0
+    pod_path=$(kubelet_flag pod-manifest-path) || pod_path=$(kubelet_setting staticPodPath)
+    kubelet_config=$(kubelet_flag config)
+    case $pod_path in
+    '') [ -r "$kubelet_config" ] && ! echo "$settings" | grep -q pod-manifest-path || return 0 ;;
+    /*) ;;
+    *) pod_path=${kubelet_config%/*}/$pod_path ;;
+    esac
+    if [ "${pod_path%/}" != "$manifests" ] && ! [ "$pod_path" -ef "$manifests" ]; then
+        echo "$pod_path" | fact kubelet_pod_path
+    fi
+}
+image_collection() { # the disk of the images, and the usage at which kubelet deletes unused ones
+    [ -r "$(kubelet_flag config)" ] || return 0
+    { kubelet_flag image-gc-high-threshold || kubelet_setting imageGCHighThresholdPercent; } | fact image_gc_percent
+    case $(kubelet_endpoint) in
+    *docker*) store=/var/lib/docker ;;
+    *crio*) store=/var/lib/containers/storage ;;
+    *) store=/var/lib/containerd ;;
+    esac
+    df -P -k "$store" 2>/dev/null | fact image_disk
 }

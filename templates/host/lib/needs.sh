@@ -13,7 +13,10 @@ needs_facts() {
         echo "$needs" | while read -r kind what full; do
             case $kind in
             file) [ -e "$what" ] || echo "file $what" ;;
-            image) has_image "$what" "$full" || [ $? != 1 ] || echo "image $what" ;;
+            image)
+                has_image "$what" "$full"
+                case $? in 1) echo "image $what" ;; 2) echo "unknown-image $what" ;; esac
+                ;;
             esac
         done
     } | fact missing_needs

@@ -7,12 +7,38 @@ static_pods() {
         number=$((number + 1))
         if [ "$number" -le 100 ] && [ "$(wc -c <"$file")" -le 100000 ]; then
             { echo "$file" && cat "$file"; } | fact "static_pod_$number"
+            pod_configs "$file"
         else
             unread="$unread$file
 "
         fi
     done
     printf %s "$unread" | fact unread_pods
+}
+# pod_configs MANIFEST: the files on this host that may be the --config-file of its etcd. The laptop knows the pod's
+# mounts and picks one. Only a file with etcd's settings is printed.
+pod_configs() {
+    grep -qE 'config-file|ETCD_CONFIG_FILE' "$1" || return 0
+    count=0
+    mounted_files "$1" | sort -u | while read -r config; do
+        if [ "$(wc -c <"$config")" -le 100000 ] && grep -qE 'client-urls|peer-urls' "$config"; then
+            count=$((count + 1)) id=${number}_$count
+            { echo "$config" && cat "$config"; } | fact "pod_config_$id"
+        fi
+    done
+}
+mounted_files() { # MANIFEST: each of its paths that is a file, and each end of one of its paths below another
+    paths=$(grep -oE '/[A-Za-z0-9_./@+-]+' "$1" | sort -u | head -n 100)
+    for directory in $paths; do
+        if [ -f "$directory" ]; then echo "$directory"; fi
+        [ -d "$directory" ] || continue
+        for rest in $paths; do
+            while [ "$rest" != "${rest#*/}" ]; do
+                rest=${rest#*/}
+                if [ -f "$directory/$rest" ]; then echo "${directory%/}/$rest"; fi
+            done
+        done
+    done
 }
 agent_facts() { # UNIT...: the last one is the runtime. It is asked only while it is up, because a question would start it
     for runtime; do :; done

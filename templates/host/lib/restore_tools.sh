@@ -1,6 +1,6 @@
 {% include "host/lib/etcd_tools.sh" %}
 {% include "host/lib/images.sh" %}
-# restore_tools MEMBER IMAGE: etcd's tools that can restore a snapshot, a line `PLACE VERSION PATH` each, the best place
+# restore_tools MEMBER IMAGE FULL_IMAGE: etcd's tools that can restore a snapshot, a line `PLACE VERSION PATH` each, the best place
 # first: on the host; in the container of the etcd that has MEMBER open; in IMAGE, of unknown version. Changes nothing.
 restore_tools() {
     exe=
@@ -18,5 +18,5 @@ restore_tools() {
         done
     fi
     runtimes=${runtimes% crio} # nothing can be copied out of its images
-    [ -z "$2" ] || ! has_image "$2" || echo "image - $2"
+    [ -z "$2" ] || ! has_image "$2" "${3:-$2}" || echo "image - $2"
 }

@@ -60,7 +60,9 @@ for resource; do
     done
     first=$(grep -c '"cells":' "$folder/list") # with limit=1 there is at most one
     rest=$(grep -o '"remainingItemCount": *[0-9]*' "$folder/list" | tr -dc 0-9)
-    echo "$resource $status $((first + ${rest:-0}))"
+    why=
+    [ "$status" = 200 ] || why=$(grep -o '"message": *"[^"]*' "$folder/list" | head -n 1 | cut -d '"' -f 4 | cut -c 1-200)
+    echo "$resource $status $((first + ${rest:-0}))${why:+ $why}"
 done | fact counts
 expected=$(grep -o '"cells":' "$folder/nodes" | wc -l)
 renewed() { # the names of the leases in the events

@@ -18,6 +18,7 @@ node_facts
 [ -z "$etcd_unit" ] || etcd_unit
 {
     [ -z "$manifests" ] || cat "$manifests"/* "$manifests".kr-*/*
+    [ -z "$manifests" ] || for file in "$manifests"/*; do pod_configs "$file"; done
     [ -z "$etcd_unit" ] || echo "$texts"
     [ ! -f "$config" ] || cat "$config"
 } 2>/dev/null | head -c 1000000 | peer_names

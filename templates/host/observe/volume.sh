@@ -1,17 +1,17 @@
 # Looks at one master's data volume and at what makes it one of the cluster, and asks its member, if it answers. Changes
 # nothing.
-# values: data member [seek] [wal] [image] [program] prefix [encryption] [needs] [hung] shared...
+# values: data member [seek] [wal] [image] [full_image] [program] prefix [encryption] [needs] [hung] [runtime] shared...
 # values: client_url client_address peer_url peer_address peer_ca peer_cert peer_key client_ca client_cert client_key
 #   seek         not empty if MEMBER is a guess: then the only member on the volume counts
 #   wal          a log in a folder of its own
-#   image        of etcd's pod
+#   image        of etcd's pod; FULL_IMAGE is its name with registry and tag
 #   program      etcd's own, if it is installed on the host
 #   prefix       of the API server's keys
 #   encryption   the configuration of encryption at rest
 #   hung         container runtimes that do not answer
 #   shared       files that must be the same on all masters
 {% include "host/lib/facts.sh" %}
-{% include "host/lib/encryption_keys.sh" %}
+{% include "host/lib/encryption_facts.sh" %}
 {% include "host/lib/ask_peer.sh" %}
 {% include "host/lib/ask_client.sh" %}
 {% include "host/lib/restore_tools.sh" %}
@@ -76,25 +76,31 @@ fi
     certificate "$peer_cert" <"$peer_cert"
     [ "$peer_cert" = "$client_cert" ] || certificate "$client_cert" <"$client_cert"
 } 2>/dev/null | fact certificates_shown
-namespace=
 if [ -n "$serves" ]; then
     # Which Kubernetes this is: the Namespace holds no secret, and any member knows it.
-    namespace=$(ask_kube_system "$prefix")
-    echo "$namespace" | fact kube_system
+    ask_kube_system "$prefix" | fact kube_system
     # Who uses this etcd: each API server has a lease with its address, and every client an open connection.
     from=$(printf '%s/masterleases/' "$prefix" | base64 | tr -d '\n')
     to=$(printf '%s/masterleases0' "$prefix" | base64 | tr -d '\n')
     ask_client POST /v3/kv/range "{\"key\":\"$from\",\"range_end\":\"$to\",\"keys_only\":true,\"serializable\":true}" |
         fact api_leases
+    status=$(ask_client POST /v3/maintenance/status '{}')
+    echo "$status" | fact client_status
+    case $status in
+    *'"revision":'*) ;;
+    *) # the gateway is off or wants a user; these two need neither
+        ask_client GET /metrics | grep '^etcd_debugging_mvcc_current_revision ' | fact client_revision
+        ask_client GET /health | fact client_alarms
+        ;;
+    esac
+    case $status in *'alarm:'* | '' | HTTP/*' 4'*) etcdctls "$member" | head -n 1 | fact etcdctl ;; esac
+elif [ -n "$version" ]; then # a hash blocks the member's writes, but this one serves none
+    ask_peer /members/hashkv '{"revision":0}' | fact peer_hashkv
 fi
-case $namespace in
-*'"revision":'*) ;; # else only a hash tells the revision, and costs the member a second or more for each GB
-*) [ -z "$version" ] || ask_peer /members/hashkv '{"revision":0}' | fact peer_hashkv ;;
-esac
 port=${client_url##*:}
 grep -hE "^ *[0-9]+: [0-9A-F]+:$(printf %04X "${port%%/*}") [0-9A-F]+:[0-9A-F]+ 01 " /proc/net/tcp /proc/net/tcp6 2>/dev/null |
     while read -r _ _ remote _; do echo "${remote%:*}"; done | sort -u | fact client_connections
-[ ! -r "$encryption" ] || encryption_keys "$encryption" | fact encryption_keys
+encryption_facts "$encryption"
 told owner && stat -c '%u:%g %a %C' "$member" 2>/dev/null
 told database_bytes && stat -c %s "$member/snap/db" 2>/dev/null
 told
@@ -105,7 +111,7 @@ told
 # What a run pushes passes through sudo.
 [ -z "${SUDO_USER-}" ] || timeout 5 sudo -n -l -U "$SUDO_USER" 2>/dev/null | grep -oE '!?log_(input|stdin)' | fact sudo_logs
 find_images "$hung"
-told tools && restore_tools "$member" "$image"
+told tools && restore_tools "$member" "$image" "$full_image"
 told
 needs_facts
 # Only a binary is asked: a script of that name might start etcd, whatever its arguments are.

@@ -1,5 +1,16 @@
-# Copies etcd itself out of its image into the run's folder.
-# values: image program
-#   program   where the copy goes
-place=image path=$image version= member= copy=$program names=etcd
+# Puts etcd itself into the run's folder: from its running container, or else from its image.
+# values: image program [full_image] [member] [brought]
+#   program      where the copy goes
+#   full_image   the image's name with registry and tag
+#   brought      not empty if the laptop has already sent PROGRAM
+{% include "host/lib/etcd_tools.sh" %}
+if [ -n "$brought" ]; then
+    chmod 700 "$program" && tool_version "$program" && exit 0
+    echo "the file in --etcd is not an etcd that runs on $(uname -sm)"
+    exit 1
+fi
+place=image path=$image version= copy=$program names=etcd option=--etcd
+if pid=$(etcd_pid "$member") && running=$(readlink "/proc/$pid/exe"); then
+    place=running path=$running
+fi
 {% include "host/lib/copy_program.sh" %}

@@ -51,7 +51,7 @@ wait "$restoring" || give_up "etcd's tool could not restore the snapshot"
 member=$staged.part/member
 logs=${wal:+$wal.part}
 logs=${logs:-$member/wal}
-for found in "$member/snap/db" "$member"/snap/*.snap "$logs"/*.wal; do
+for found in "$member/snap/db" "$logs"/*.wal; do
     [ -s "$found" ] || give_up "the tool has left no $found"
 done
 set -f # a label is no pattern

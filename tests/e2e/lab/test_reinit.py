@@ -95,3 +95,21 @@ def test_reinit_without_a_quorum_is_refused(fresh: Lab, laptop: Laptop) -> None:
     fresh.damage(MASTERS[0].name)
     refused = laptop.run("reinit", FAILED, "-i", fresh.inventory, "--confirm", "lab")
     assert (refused.code, refused.error.partition(":")[0]) == (3, "quorum-missing"), refused
+
+
+def test_check_names_the_member_with_other_data_and_its_advice_repairs_it(fresh, laptop):
+    fresh.put("/registry/configmaps/default/odd", "the-same-everywhere")
+    fresh.exec(
+        "master-2",
+        [
+            "sh",
+            "-c",
+            f"sleep 1; at=$(grep -obUa the-same-everywhere {DATA}/member/snap/db | cut -d: -f1); "
+            f"for offset in $at; do printf X | dd of={DATA}/member/snap/db bs=1 seek=$offset conv=notrunc; done",
+        ],
+    )
+    checked = json.loads(laptop.run("check", "-i", fresh.inventory, "--json").out)
+    assert "only master-2 holds different data" in checked["diagnosis"], checked
+    joined = laptop.run(*checked["next"].split()[1:], "--confirm", "lab")
+    assert joined.code == 0, joined
+    assert len(truth.hashes(fresh)) == 1

@@ -21,6 +21,11 @@ from tests.support.watching import is_running, paths_below, started, wait_until
 PROGRAMS = build_kubernetes(Versions())
 SECRET = "MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5MDE="
 GADGET = "{apiVersion: example.com/v1alpha1, kind: Gadget, metadata: {name: gadget-%d}}\n"
+OF_A_BETA_API = """apiVersion: admissionregistration.k8s.io/v1beta1
+kind: MutatingAdmissionPolicyBinding
+metadata: {name: beta}
+spec: {policyName: none}
+"""
 GADGETS = PAGE + 1
 CONFIGURATION = """\
 apiVersion: apiserver.config.k8s.io/v1
@@ -36,11 +41,15 @@ resources:
 def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """`snapshot.db` of a cluster with encrypted Secrets and a custom resource, and its `encryption.yml`.
 
-    Its keys have another prefix, and one kind is not in the preferred version of its group.
+    Its keys have another prefix, one kind is not in the preferred version of its group, and one needs a beta API.
     """
     folder = tmp_path_factory.mktemp("plane")
     (folder / "encryption.yml").write_text(CONFIGURATION % SECRET)
     options = (f"--encryption-provider-config={folder}/encryption.yml", "--etcd-prefix=/other")
+    options += (
+        "--runtime-config=admissionregistration.k8s.io/v1beta1=true",
+        "--feature-gates=MutatingAdmissionPolicy=true",
+    )
     (folder / "gadgets.yml").write_text("---\n".join(GADGET % number for number in range(GADGETS)))
     with ControlPlane(folder, PROGRAMS, *options) as plane:
         plane.kubectl("apply", "--server-side", "--force-conflicts", f"--filename={MANIFESTS}/shop.yml")
@@ -48,6 +57,7 @@ def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
         plane.kubectl("wait", "--for=condition=Established", "crd", "--all")
         plane.kubectl("create", "--validate=false", f"--filename={folder}/gadgets.yml")
         plane.kubectl("apply", f"--filename={MANIFESTS}/widget.yml")
+        plane.kubectl("create", "--filename=-", stdin=OF_A_BETA_API)
         plane.snapshot(folder / "snapshot.db")
     return folder
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gzip
 import json
 import signal
 import subprocess
@@ -146,3 +147,23 @@ def test_no_signal_leaves_a_decrypted_snapshot(path: Path, tmp_path: Path, numbe
         assert process.wait() == (-number if number == signal.SIGKILL else 128 + number)
     wait_until(lambda: not any(home.glob("orchestrator-*")) and not any(home.glob("orchestrator/spool-*")))
     assert left(home) == []
+
+
+def test_readable_part_of_a_damaged_file_is_listed(tmp_path):
+    whole = bytearray(snapshots.make_snapshot(tmp_path, keys=300, value_bytes=200).read_bytes())
+    while (offset := whole.find(snapshots.key_of(150).encode())) >= 0:  # freed pages have copies
+        page = offset // 4096 * 4096
+        whole[page : page + 4096] = bytes(4096)
+    database = tmp_path / "data/member/snap/db"
+    database.parent.mkdir(parents=True)
+    database.write_bytes(whole)
+    ended = orchestrator("ls", tmp_path / "data", "configmaps")
+    assert (ended.code, "1 damaged page skipped" in ended.err) == (0, True), ended
+    assert 250 < len(ended.out.splitlines()) < 300
+
+
+def test_error_names_the_compressed_file_and_not_its_copy(path, tmp_path):
+    packed = tmp_path / "cut.db.gz"
+    packed.write_bytes(gzip.compress(path.read_bytes()[:-5000]))
+    ended = orchestrator("ls", packed)
+    assert (ended.code, f"snapshot {packed}: " in ended.err, "spool" in ended.err) == (3, True, False), ended

@@ -7,6 +7,7 @@ import subprocess
 from pathlib import Path
 
 from orchestrator.core.checks.needs import needs
+from orchestrator.core.checks.trust import expiry
 from orchestrator.core.hosts.needs import KUBELET, full_name, needs_of, read_needs
 from orchestrator.core.hosts.static_pods import Part, StaticPod
 from orchestrator.core.hosts.view import MasterView
@@ -103,11 +104,10 @@ def test_each_is_named_with_who_needs_it() -> None:
         ("missing-file", Severity.BLOCK),
         ("missing-image", Severity.BLOCK),
         ("certificate-unread", Severity.BLOCK),
-        ("certificate-expiry", Severity.BLOCK),
-        ("certificate-expiry", Severity.WARN),
     ]
     assert all("kube-apiserver" in it.what and it.remedy for it in found)
-    assert "/pki/old.crt of kube-apiserver (Jan 1 00:00:00 2025 GMT)" in found[3].what
+    expired, soon = expiry({"m1": view})
+    assert ("/pki/old.crt (Jan 1 00:00:00 2025 GMT)" in expired.what, soon.severity) == (True, Severity.WARN)
 
 
 def test_names_under_which_containerd_has_an_image() -> None:

@@ -65,13 +65,14 @@ class Cluster:
         wals = dict(zip(("wal", "kept_wal"), self.wals[:2], strict=bool(self.wals)))
         return self.host.act("keep/aside.sh", member=self.host.member, kept=self.host.root / "kept", **wals)
 
-    def readmit(self) -> Ended:
+    def readmit(self, peer_urls="") -> Ended:
         return self.host.act(
             "commit/members.sh",
             name=self.lost.name,
             peer_url=self.lost.peer_url,
             member=self.data(self.asked) / "member",
             learner="yes",
+            peer_urls=peer_urls,
             **client_values(self.asked.client_url),
         )
 
@@ -84,7 +85,7 @@ class Cluster:
         members = snapshots.call(self.asked, "cluster/member/list", {})["members"]
         return [member["peerURLs"][0] for member in members if member.get("isLearner")]
 
-    def join(self, revision: int, others: str | None = None) -> Ended:
+    def join(self, revision: int, others: str | None = None, peer_urls="") -> Ended:
         lost = self.lost
         wals = (self.wals[0], self.wals[2]) if self.wals else ("", "")
         known = f"http://127.0.0.1:1=127.0.0.1 {self.other.peer_url}=127.0.0.1" if others is None else others
@@ -99,6 +100,7 @@ class Cluster:
             name=lost.name,
             revision=revision,
             others=known,
+            peer_urls=peer_urls,
             flags=(*flags, "--heartbeat-interval=20", "--election-timeout=200"),
             **peer_values(lost.peer_url),
         )
@@ -309,3 +311,15 @@ def test_etcd_adds_no_member_until_a_dead_voter_is_removed(host: FakeHost) -> No
         subprocess.run((*etcdctl, "remove", f"{int(cluster.listed()[dead.peer_url]):x}"), check=True)
         ended = cluster.readmit()
         assert ended.returncode == 0, ended.stdout
+
+
+@ONE_SHELL
+def test_member_with_two_peer_urls_joins(host):
+    cluster = Cluster(host, Tools())
+    urls = [cluster.lost.peer_url, cluster.lost.peer_url.replace("127.0.0.1", "127.0.0.2")]
+    with cluster.broken():
+        cluster.aside()
+        assert cluster.readmit(",".join(urls)).returncode == 0
+        ended = cluster.join(cluster.newest(), peer_urls=",".join(urls))
+        assert ended.returncode == 0, ended.stdout + ended.stderr
+        assert urls in [it["peerURLs"] for it in snapshots.call(cluster.asked, "cluster/member/list", {})["members"]]

@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from orchestrator.adapters.snapshot_file import open_snapshot, verify_snapshot
+from orchestrator.etcd.wal import WalError, read_log_end
 from tests.integration.templates.host import WITHOUT_APPLETS, FakeHost
 from tests.integration.templates.salvage import MEMBER, salvage
 from tests.support import snapshots
@@ -82,7 +83,8 @@ def test_data_that_etcd_cannot_open_leaves_nothing(host: FakeHost) -> None:
     (host.member / "snap/db").write_bytes(bytes(8192))
     ended = salvage(host, Tools())
     assert ended.returncode == 1
-    assert ended.stdout.splitlines()[-1] == f"etcd cannot open a copy of {host.member}"
+    assert ended.stdout.splitlines()[-1].startswith(f"etcd cannot open a copy of {host.member}: ")
+    assert "invalid database" in ended.stdout.splitlines()[-1]
     assert {path.name for path in host.folder.iterdir()} == {"run"}
 
 
@@ -94,3 +96,34 @@ def test_program_that_others_can_change_does_not_run(host: FakeHost) -> None:
     copy.chmod(0o777)
     ended = salvage(host, Tools(copy))
     assert (ended.returncode, ended.stdout) == (1, f"others than root can change {copy}: it does not run as root\n")
+
+
+def last_log(host):
+    path = max((host.member / "wal").glob("*.wal"))
+    return path, read_log_end(path.name, [path.read_bytes()]).offset
+
+
+@ONE_SHELL
+def test_torn_last_record_is_dropped_as_etcd_does(host):
+    revision = left_of(host, Tools())
+    path, end = last_log(host)
+    with path.open("r+b") as file:
+        file.seek(end)
+        file.write((4000).to_bytes(8, "little") + b"half a record")
+    ended = salvage(host, Tools())
+    assert ended.returncode == 0, ended.stdout + ended.stderr
+    assert open_snapshot(host.folder / "safety.db").facts.revision == revision
+
+
+@ONE_SHELL
+def test_damaged_log_is_named_and_the_database_alone_gives_a_snapshot(host):
+    revision = left_of(host, Tools())
+    path, end = last_log(host)
+    with path.open("r+b") as file:
+        file.seek(end // 4)
+        file.write(b"damage" * 4)
+    with pytest.raises(WalError, match="is damaged at byte"):
+        salvage(host, Tools())
+    assert host.act("backup/database.sh", member=host.member).returncode == 0
+    facts = open_snapshot(host.folder / "safety.db").facts
+    assert (facts.hashed, revision // 2 < facts.revision <= revision) == (True, True)

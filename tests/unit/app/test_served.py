@@ -86,7 +86,7 @@ def test_a_node_that_is_not_ready_yet_is_waited_for() -> None:
     found, silent = fakes.ask(60)
     assert found.nodes == {"master-1": "Ready"}
     assert fakes.host.asked == 3
-    assert silent == ApiAnswers(host="master-2", unasked="the look failed: no route")
+    assert silent == ApiAnswers(host="master-2", unasked="the probe failed: no route")
 
 
 def test_renewals_are_not_awaited_again_while_only_a_controller_is_missing() -> None:

@@ -19,7 +19,7 @@ from tests.unit.cli.typed import commands
 PACKAGE = Path(__file__).parents[3] / "orchestrator"
 MAKERS: dict[str, Callable[..., NextStep]] = {"again": again, "ours": ours, "program": program}
 KNOWN = {" ".join(path): command for path, command in commands()}
-PROGRAMS = {"orchestrator", "${EDITOR:-vi}", "chmod", "kubectl", "ls", "pipx", "sftp"}
+PROGRAMS = {"orchestrator", "${EDITOR:-vi}", "chmod", "kubectl", "ls", "pipx", "ssh", "sftp"}
 VARIABLE = {
     "following": ("abort", "resume", "rollback"),
     "command": ("abort", "finish", "resume", "rollback"),
@@ -31,6 +31,7 @@ VARIABLE = {
 """What a command's name can be, where it is no literal."""
 SPREAD = {
     "options": ("--snapshot", "backup.db"),
+    "ssh_options": ("-t",),
     "flags": ("--without", "m3"),
     "gone": ("--without", "m2", "--without", "m3"),
     "without_options(plan)": ("--without", "m3"),

@@ -25,6 +25,7 @@ PKI = "/etc/kubernetes/pki/etcd"
 
 def test_a_member_as_kubeadm_writes_it() -> None:
     assert read().member.config == EtcdConfig(
+        client_ports=frozenset({2379}),
         member="cp-2",
         peer_url="https://10.30.0.12:2380",
         client_url="https://10.30.0.12:2379",

@@ -55,6 +55,7 @@ def test_a_master_as_recorded() -> None:
 
 def test_its_member_as_recorded() -> None:
     assert read().member.config == EtcdConfig(
+        client_ports=frozenset({2379}),
         member="etcd1",
         peer_url="https://etcd1.kublr.local:2380",
         client_url="https://172.30.80.11:2379",
@@ -316,6 +317,6 @@ def test_every_distribution_says_how_a_new_machine_becomes_a_master() -> None:
 
 def test_a_disk_line() -> None:
     view = read(state_disk="/dev/sda1 100 60 40 60% /var\n")
-    assert view.machine.state_disk == Disk("/dev/sda1 /var", 40 * 1024)
+    assert view.machine.state_disk == Disk("/dev/sda1 /var", 40 * 1024, 100 * 1024)
     assert read(state_disk="df: /x: No such file or directory").machine.state_disk is None
     assert read(state_disk="/dev/sda1 100 60 - 60% /var").machine.state_disk is None

@@ -154,7 +154,7 @@ def test_a_pod_whose_script_chooses_the_folder() -> None:
     assert (parse(text).member_path, parse(text).seeks_member) == ("/mnt/master-pd/etcd/member", True)
     own = parse_manifest(text, path=PATH, data="/data/etcd")
     assert (own.member_path, own.seeks_member) == ("/data/etcd/member", False), "the inventory has the last word"
-    with pytest.raises(ManifestError, match="etcd's --data-dir is neither"):
+    with pytest.raises(ManifestError, match="etcd's --data-dir=/etcd0"):
         parse_manifest(text, path=PATH, volume=None)
 
 
@@ -230,10 +230,8 @@ def from_elsewhere(spec: Any) -> None:
         (edited(lambda spec: spec.update(volumes=[])), "no volume named `data`"),
         (edited(lambda spec: spec["volumes"][0].update(hostPath=None)), "no volume named `data`"),
         (pod({"ETCD_NAME": ""}), "etcd's --name is neither"),
-        (pod({"ETCD_INITIAL_ADVERTISE_PEER_URLS": "https://a:2380,https://b:2380"}), "several peer URLs"),
         (pod({"ETCD_INITIAL_ADVERTISE_PEER_URLS": "https://a evil:2380"}), "is not the URL of a peer"),
         (pod({"ETCD_INITIAL_CLUSTER": "etcd0"}), "is not NAME=URL"),
-        (pod({"ETCD_INITIAL_CLUSTER": "etcd0=https://a:2380,etcd0=https://b:2380"}), "is not NAME=URL"),
     ],
 )
 def test_what_cannot_be_understood_is_said(text: str, said: str) -> None:

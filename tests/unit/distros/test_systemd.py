@@ -27,6 +27,7 @@ def test_a_member_as_debians_package_starts_it() -> None:
     view = read()
     assert view.faults == ()
     assert view.member.config == EtcdConfig(
+        client_ports=frozenset({2379}),
         member="master-1",
         peer_url="https://10.40.0.11:2380",
         client_url="https://10.40.0.11:2379",
@@ -73,7 +74,6 @@ def test_beside_a_configuration_file_nothing_else_counts() -> None:
         ({"etcd_unit": told("/bin/sh", "-c", "exec etcd")}, "etcd.service starts /bin/sh, not etcd itself"),
         ({"etcd_unit": told("/usr/bin/etcd", root="/srv/x")}, "RootDirectory=/srv/x"),
         ({"etcd_unit": told("/usr/bin/etcd", "--config-file=/etc/gone")}, "/etc/gone cannot be read"),
-        ({"etcd_unit": told("/usr/bin/etcd"), "etcd_environment_1": ""}, "--data-dir"),
         (
             {"etcd_unit": told("/usr/bin/etcd", "--config-file=/c"), "config_path": "/c", "config": "[1]"},
             "/c is not an etcd configuration",

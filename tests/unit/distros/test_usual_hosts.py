@@ -230,7 +230,7 @@ def test_the_last_mount_says_whether_programs_run(mounts: str, noexec: bool) -> 
     ("changes", "what"),
     [
         ({"config": configured("peer-transport-security: {auto-tls: true}")}, "lack its certificates"),
-        ({"installed": "3.3.11"}, "etcd 3.3 does not show"),
+        ({"installed": "3.3.11"}, "etcd 3.3.11 does not show"),
         ({"config": configured("listen-client-http-urls: http://a:1"), "missing_tools": {"curl"}}, "without curl"),
     ],
 )

@@ -52,9 +52,11 @@ def test_a_slow_master_is_not_taken_for_a_lost_one() -> None:
         ("100.2", "100.8", 0.0),  # both within our own two readings: nothing shows a difference
         ("102.5", "103.0", 2.0),  # ahead: it ended 2 s after we had the answer
         ("97.0", "97.5", -3.0),  # behind: it began 3 s before we had asked
-        ("", "100.8", 0.0),
-        ("soon", "100.8", 0.0),
+        ("", "100.8", float("nan")),
+        ("soon", "100.8", float("nan")),
     ],
 )
 def test_a_clock_is_off_by_what_no_delay_explains(first: str, last: str, offset_s: float) -> None:
-    assert _offset({"clock_first": first, "clock_last": last}, before=100.0, after=101.0) == pytest.approx(offset_s)
+    assert _offset({"clock_first": first, "clock_last": last}, before=100.0, after=101.0) == pytest.approx(
+        offset_s, nan_ok=True
+    )

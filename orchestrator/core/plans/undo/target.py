@@ -192,7 +192,7 @@ class Undone:
         run, if one was."""
         seen = {fact.cluster_id for fact in self.plan.facts if fact.cluster_id}
         expect = {"cluster_id": seen.pop()} if old and len(seen) == 1 else {}
-        return equal(masters, expect)
+        return equal(masters, expect, serving=not old)
 
 
 def with_member_paths(views: Mapping[str, MasterView], plan: Plan) -> dict[str, MasterView]:

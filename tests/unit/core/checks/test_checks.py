@@ -37,7 +37,7 @@ def check_all(
 ) -> tuple[Finding, ...]:
     """All findings but those that etcd is down: it is in the ordinary cluster of these tests."""
     found = checks.check_all(cluster, snapshot, views, overrides, way)
-    return tuple(it for it in found if it.name not in ("member-down", "quorum-lost"))
+    return tuple(it for it in found if it.checked and it.name not in ("member-down", "quorum-lost"))
 
 
 def findings(
@@ -417,22 +417,6 @@ def test_a_snapshot_of_another_kubernetes_blocks_until_overridden() -> None:
     assert blockers(check_all(inventory(), of_other, views, healthy | {"other-cluster"})) == ()
 
 
-def encrypting(*keys: str) -> dict[str, MasterView]:
-    """All masters with these keys, but master-1 without the last."""
-    views = {name: altered(view, api=API, trust=Trust(encryption_keys=keys)) for name, view in masters().items()}
-    return views | {FIRST: altered(views[FIRST], trust=Trust(encryption_keys=keys[:-1]))}
-
-
-def test_a_master_without_the_key_of_the_snapshots_secrets() -> None:
-    snapshot = snapshot_facts().model_copy(update={"secret_keys": ("aescbc key1",)})
-    assert check_all(inventory(), snapshot, encrypting("aescbc key1", "identity"), frozenset()) == ()
-    (finding,) = check_all(inventory(), snapshot, encrypting("aescbc key2", "aescbc key1"), frozenset())
-    assert (finding.name, finding.host, finding.severity) == ("encryption-key", FIRST, Severity.BLOCK)
-    assert finding.what.endswith("of Secrets in the snapshot: aescbc key1")
-    unknown = check_all(inventory(), snapshot, masters(), frozenset())
-    assert {(it.name, it.severity) for it in unknown} == {("encryption-key", Severity.WARN)}
-
-
 def shown(path: str, state: str = "", *names: str) -> Certificate:
     return Certificate(path, state, "Nov 20 03:10:07 2026 GMT", frozenset(names))
 
@@ -443,7 +427,7 @@ PEER_CERT = etcd_of(masters()[FIRST]).peer_tls.cert
 def test_a_certificate_that_has_expired_blocks_and_one_that_soon_will_is_told() -> None:
     (finding,) = findings(changed(trust=Trust(certificates=(shown(PEER_CERT, "expired"),))))
     assert (finding.name, finding.severity, finding.can_override) == ("certificate-expiry", Severity.BLOCK, True)
-    assert f"{PEER_CERT} has expired (Nov 20 03:10:07 2026 GMT)" in finding.what
+    assert f"expired certificates: {PEER_CERT} (Nov 20 03:10:07 2026 GMT)" in finding.what
     (finding,) = findings(changed(trust=Trust(certificates=(shown(PEER_CERT, "soon"),))))
     assert (finding.name, finding.severity) == ("certificate-expiry", Severity.WARN)
     (finding,) = findings(changed(trust=Trust(certificates=(shown(PEER_CERT, "unread"),))))

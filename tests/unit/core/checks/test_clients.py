@@ -31,7 +31,7 @@ def found(views: dict[str, MasterView], *, saved: bool = False) -> list[Finding]
 
 def test_only_hosts_of_the_inventory() -> None:
     ours = ("10.20.0.11", "10.20.0.12", "10.20.0.21", "127.0.0.1", "::1")
-    assert found(using(ours, ours), saved=True) == []
+    assert found(using(ours, ours), saved=False) == []
 
 
 def test_an_api_server_that_the_inventory_does_not_name() -> None:
@@ -47,11 +47,11 @@ def test_another_client() -> None:
 
 
 def test_what_only_the_snapshot_knows() -> None:
-    """A live member says which API servers there are now; without one, the snapshot's may still run."""
+    """Its lease comes back with the snapshot, whatever the live members know."""
     (finding,) = found(masters(), saved=True)
     assert (finding.name, finding.severity) == ("old-api-server", Severity.WARN)
     assert STRANGER in finding.what
-    assert found(using(("10.20.0.11",)), saved=True) == []
+    assert found(using(("10.20.0.11",)), saved=True) == [finding]
 
 
 @pytest.mark.parametrize(

@@ -37,7 +37,7 @@ def found(
 ) -> tuple[Finding, ...]:
     """What is found, but for etcd being down: it is in the ordinary cluster of these tests."""
     every = check_all(inventory(), snapshot, views, frozenset(overrides), way)
-    return tuple(it for it in every if it.name not in ("member-down", "quorum-lost"))
+    return tuple(it for it in every if it.checked and it.name not in ("member-down", "quorum-lost"))
 
 
 @pytest.mark.parametrize(

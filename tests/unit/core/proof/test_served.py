@@ -11,13 +11,15 @@ from orchestrator.adapters.screen.run_tables import print_result
 from orchestrator.app.served import api_error
 from orchestrator.core.model.cost import Cost, ResourceCount
 from orchestrator.core.model.plan import Plan
+from orchestrator.core.plans.leave_out import leave_out
 from orchestrator.core.proof.api_answers import SELF_WRITTEN, ApiAnswers, api_looks, read_api
-from orchestrator.core.proof.evidence import Evidence, ResourceEvidence
-from orchestrator.core.proof.served import Served, judge_served
+from orchestrator.core.proof.evidence import Evidence, ResourceEvidence, Stale, StaleKind
+from orchestrator.core.proof.served import Served, judge_served, may_be_transient
 from orchestrator.core.report.json_output import result_json
 from orchestrator.core.runs.result import Result
 from orchestrator.etcd.api_groups import served_as
 from tests.support import builders
+from tests.support.facts_text import facts_text
 from tests.support.screens import Printed
 
 R = builders.REVISION
@@ -25,6 +27,7 @@ HOSTS = ("master-1", "master-2", "master-3")
 NODES = dict.fromkeys((*HOSTS, "worker-1", "worker-2"), "Ready")
 COUNTS = {"configmaps": 60, "deployments": 3, "widgets.example.com": 2, "pods": 40, "masterleases": 3, "odd": 1}
 LEADERS: dict[str, int | None] = {"kube-controller-manager": R + 50, "kube-scheduler": R + 51}
+NO_NODES = '{"columnDefinitions": [{"name": "Name"}, {"name": "Status"}], "rows": []}\n200'
 PROOF = {"revision": str(R), "cluster_id": "1", "hash_kv": "2"}
 
 
@@ -205,8 +208,8 @@ def test_result_says_what_is_proven(printed: Printed) -> None:
 def test_result_says_what_was_not_asked_and_why(printed: Printed) -> None:
     unasked = {"unasked": "there is no /etc/kubernetes/admin.conf"}
     text = lines(printed, judged(unasked, unasked))
-    assert "API servers  3 of 3 ready; objects, watches, controllers and Nodes not asked\n" in text
-    assert "master-1, master-2, master-3: there is no /etc/kubernetes/admin.conf; see `paths.kubeconfig`" in text
+    assert "API servers  not proven: 3 of 3 ready, and nothing more could be checked\n" in text
+    assert "master-1, master-2, master-3: there is no /etc/kubernetes/admin.conf" in text
 
 
 def test_result_names_a_fault_and_does_not_hide_that_etcd_is_proven(printed: Printed) -> None:
@@ -224,3 +227,36 @@ def test_json_has_the_answers_and_the_faults() -> None:
     assert [it["host"] for it in document["answers"]] == list(HOSTS)
     assert document["failures"][0]["what"] == "its API server has 64 configmaps, the snapshot 60"
     assert result_json(plan(), Result(), 1.0).api is None
+
+
+def test_only_404_means_that_a_resource_is_not_served():
+    printed = facts_text(
+        {"readyz": "ok", "nodes": NO_NODES, "counts": "/secrets 500 0 no key\n/odd 404 0\n/pods 403 0"}
+    )
+    errors = read_api("m1", printed).errors
+    assert errors == {"/secrets": "HTTP 500 no key", "/pods": "HTTP 403"}
+    found = judged({"errors": errors})
+    assert faults(found) == ["master-1: its API server cannot list secrets: HTTP 500 no key"]
+    assert found.unchecked == ("pods: HTTP 403",)
+
+
+def test_nothing_unchecked_is_called_proven(printed):
+    no_leases = {"leaders": {}}
+    assert "API servers  checked in part: " in lines(printed, judged(no_leases, no_leases))
+
+
+def test_nodes_of_lost_masters_are_not_counted_as_ready():
+    answers = [answer(HOSTS[0], renewed=(HOSTS[0], "worker-1", "worker-2"))]
+    found = judge_served(leave_out(plan(), HOSTS[1:]), answers, PROOF, None)
+    assert (found.failures, found.ready_nodes) == ((), 3)
+
+
+def test_difference_in_counts_and_a_dead_lease_are_counted_again():
+    lease = Stale(kind=StaleKind.API_SERVER, name="10.0.0.9", host="master-1", command="etcdctl del")
+    dead = judge_served(plan(), [answer(HOSTS[0])], PROOF, Evidence(revision=R, snapshot_keys=1, stale=(lease,)))
+    assert "still sends clients to 10.0.0.9" in faults(dead)[0]
+    assert [may_be_transient(plan(), it, PROOF) for it in (dead, judged(counts(61)), judged(IDLE, IDLE))] == [1, 1, 0]
+
+
+def test_resource_that_one_api_server_lacks_is_a_failure():
+    assert faults(judged(counts(None))) == ["master-1: its API server does not serve configmaps"]

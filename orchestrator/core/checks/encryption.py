@@ -1,0 +1,61 @@
+"""Check that every API server can read what the snapshot stores, encrypted or not."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+
+from orchestrator.core.hosts.encryption import IDENTITY, keys_for
+from orchestrator.core.hosts.view import MasterView
+from orchestrator.core.model.finding import Finding, block, unchecked
+from orchestrator.core.text import few, listed, printable
+from orchestrator.etcd.api_groups import served_as
+from orchestrator.etcd.snapshot import SnapshotFacts
+
+
+def check_encryption(snapshot: SnapshotFacts | None, servers: Mapping[str, MasterView]) -> Iterator[Finding]:
+    """Check the hosts that have an API server."""
+    yield from _differing_keys(servers)
+    if snapshot:
+        stored_with = snapshot.stored_with or {"secrets": snapshot.secret_keys}  # earlier plans have only the second
+        for view in servers.values():
+            yield from _missing_keys(stored_with, view)
+
+
+def _differing_keys(servers: Mapping[str, MasterView]) -> Iterator[Finding]:
+    holders: dict[str, dict[frozenset[str], list[str]]] = {}
+    for host, view in servers.items():
+        rules = view.member.trust.encryption or ()
+        for name in {name for rule in rules for name in rule.keys}:
+            fingerprints = frozenset(rule.keys[name] for rule in rules if name in rule.keys)
+            holders.setdefault(name, {}).setdefault(fingerprints, []).append(host)
+    for name, groups in sorted(holders.items()):
+        if len(groups) > 1:
+            hosts = " | ".join(listed(group) for group in groups.values())
+            what = f"the API servers have different keys under the name {printable(name)}: {hosts}"
+            remedy = "find the key that wrote the data (`rehearse --api --on HOST`), and copy it to all masters"
+            yield block("encryption-differs", "", what, remedy, can_override=True)
+
+
+def _missing_keys(stored_with: Mapping[str, tuple[str, ...]], view: MasterView) -> Iterator[Finding]:
+    rules = view.member.trust.encryption
+    is_encrypted = any(key != IDENTITY for keys in stored_with.values() for key in keys)
+    if rules is None and (view.api.encryption or (is_encrypted and not view.api.client_ca)):
+        source = view.api.encryption or "its settings"
+        what = f"whether its API server has the snapshot's encryption keys: {source} cannot be read"
+        yield unchecked("encryption-key", view.host, what, "compare it with what `snapshot inspect` shows")
+        return
+    missing: dict[str, list[str]] = {}
+    for resource, keys in stored_with.items():
+        group, _, name = served_as(resource).partition("/")
+        known = keys_for(rules or (), group, name) if name else {IDENTITY}.union(*(rule.keys for rule in rules or ()))
+        for key in set(keys) - known:
+            missing.setdefault(key, []).append(resource)
+    if plain := missing.pop(IDENTITY, None):
+        what = f"the snapshot has unencrypted {listed(plain)}, which its API server cannot read"
+        remedy = "add `- identity: {}` as the last provider in the encryption configuration of every master"
+        yield block("encryption-key", view.host, what, remedy, can_override=True)
+    if missing:
+        uses = "; ".join(few([f"{key} for {listed(resources)}" for key, resources in sorted(missing.items())]))
+        what = f"its API server lacks encryption keys of the snapshot: {printable(uses)}"
+        remedy = "add them to the encryption configuration of every master, as additional keys for reading"
+        yield block("encryption-key", view.host, what, remedy, can_override=True)

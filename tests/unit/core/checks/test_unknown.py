@@ -1,0 +1,120 @@
+"""What could not be checked is reported, and what a restore would fail on is found before it."""
+
+import math
+from dataclasses import replace
+
+import pytest
+
+from orchestrator.core.checks import Method, check_all
+from orchestrator.core.hosts.encryption import EncryptionRule, keys_for
+from orchestrator.core.hosts.etcd_tools import Tool, ToolPlace
+from orchestrator.core.hosts.trust import StartNeeds, Trust
+from orchestrator.core.hosts.view import Disk
+from orchestrator.core.model.finding import Severity
+from orchestrator.core.report.findings import findings_footer
+from tests.support.builders import altered, inventory, masters, snapshot_facts
+
+GIB = 1 << 30
+SNAPSHOT = snapshot_facts().model_copy(update={"kube_system_uid": "uid"})
+
+
+def cluster(**changes):
+    views = masters(quorum=True)
+    views = {name: altered(view, live=replace(view.member.live, kube_system_uid="uid")) for name, view in views.items()}
+    return {name: altered(view, **changes) for name, view in views.items()}
+
+
+def findings(views, name, method=Method("aided"), **snapshot):  # noqa: B008
+    every = check_all(inventory(), SNAPSHOT.model_copy(update=snapshot), views, frozenset(), method)
+    return [finding for finding in every if finding.name == name]
+
+
+def encrypting(*resources, **keys):
+    rule = EncryptionRule(resources, {name.replace("_", " "): value for name, value in keys.items()})
+    return {"encryption": "/enc.yaml", "trust": Trust(encryption=(rule,))}
+
+
+def test_everything_is_checked_on_a_cluster_that_answers():
+    assert all(finding.checked for finding in check_all(inventory(), SNAPSHOT, cluster(), frozenset()))
+
+
+@pytest.mark.parametrize(
+    ("views", "name", "reason"),
+    [
+        (masters(quorum=True), "other-cluster", "gateway"),
+        (masters(), "other-cluster", "no member answers"),
+        (masters(), "refused-version", "version is unknown"),
+        (cluster(state_disk=None), "disk", "df failed"),
+        (cluster(clock_offset_s=math.nan), "clock", "gave no time"),
+        (cluster(missing_tools=frozenset({"openssl"})), "certificate-expiry", "openssl"),
+        (cluster(needs=StartNeeds(unknown_images=("etcd",))), "missing-image", "does not list"),
+        (cluster(encryption="/enc.yaml"), "encryption-key", "/enc.yaml cannot be read"),
+    ],
+)
+def test_check_that_cannot_run_says_why(views, name, reason):
+    found = findings(views, name)
+    assert (found[0].checked, found[0].what.startswith("not checked: "), reason in found[0].what) == (False, True, True)
+    footer = findings_footer(found, list(views))
+    assert "not checked" in footer
+    assert "3 of 3" not in footer
+
+
+@pytest.mark.parametrize(
+    ("stored_with", "words"),
+    [
+        ({"secrets": ("identity",)}, "unencrypted secrets"),
+        ({"secrets": ("aescbc old",)}, "aescbc old for secrets"),
+        ({"configmaps": ("aescbc a",)}, "aescbc a for configmaps"),
+        ({"secrets": ("aescbc a",), "configmaps": ("identity",)}, None),
+    ],
+)
+def test_api_servers_must_read_every_resource(stored_with, words):
+    found = findings(cluster(**encrypting("secrets", aescbc_a="1")), "encryption-key", stored_with=stored_with)
+    assert [words in finding.what for finding in found] == ([True] * 3 if words else [])
+
+
+def test_most_specific_resource_pattern_counts():
+    rules = [EncryptionRule((pattern,), {pattern: ""}) for pattern in ("events", "*.", "*.apps", "*.*")]
+    asked = (("", "events"), ("", "pods"), ("apps", "deployments"), ("batch", "jobs"))
+    assert [keys_for(rules, *resource) for resource in asked] == [{"events"}, {"*."}, {"*.apps"}, {"*.*"}]
+
+
+def test_different_keys_under_one_name_block():
+    views = cluster(**encrypting("secrets", aescbc_a="1"))
+    views["master-3"] = altered(views["master-3"], **encrypting("secrets", aescbc_a="2"))
+    (finding,) = findings(views, "encryption-differs")
+    assert (finding.severity, finding.what.endswith("| master-3")) == (Severity.BLOCK, True)
+
+
+def test_safety_snapshot_needs_space_too():
+    disk = Disk("/dev/sda1 /", 2 * GIB)
+    assert not findings(cluster(state_disk=disk), "disk")
+    assert findings(cluster(state_disk=disk, database_bytes=2 * GIB), "disk")
+
+
+@pytest.mark.parametrize(("threshold", "warned"), [(85, 3), (95, 0), (100, 0)])
+def test_staged_files_count_towards_image_collection(threshold, warned):
+    disk = Disk("/dev/sda1 /", int(1.8 * GIB), 10 * GIB)
+    assert len(findings(cluster(state_disk=disk, image_disk=disk, image_gc_percent=threshold), "image-gc")) == warned
+
+
+@pytest.mark.parametrize(("image", "severity"), [("etcd:3.6.4-0", Severity.BLOCK), ("etcd:3.6.5-0", Severity.WARN)])
+def test_image_is_not_trusted_to_have_a_restore_tool(image, severity):
+    found = findings(cluster(tools=(Tool(ToolPlace.IMAGE, image),)), "tool", Method("manual"))
+    assert {finding.severity for finding in found} == {severity}
+
+
+@pytest.mark.parametrize(("version", "blocked"), [("3.4.3", True), ("3.4.4", False)])
+def test_serving_etcd_without_a_hash_on_its_peer_port_blocks(version, blocked):
+    live = replace(cluster()["master-1"].member.live, version=version)
+    assert bool(findings(cluster(live=live), "no-proof")) == blocked
+
+
+def test_alarm_with_authentication_blocks():
+    assert findings(cluster(), "alarm-auth", alarms=("NOSPACE on 1",), auth_enabled=True)
+    assert not findings(cluster(), "alarm-auth", auth_enabled=True)
+
+
+def test_cluster_api_is_to_be_paused():
+    (finding,) = findings(cluster(), "cluster-api", managed_by=("fleet/prod",))
+    assert "kubectl patch cluster prod -n fleet --type=merge" in finding.remedy
