@@ -10,6 +10,7 @@ import typer
 from orchestrator.cli import options
 from orchestrator.cli.complete import HERE, one_of
 from orchestrator.cli.exit import print_json, run_command
+from orchestrator.cli.groups import Unabridged
 from orchestrator.cli.schedule import schedule, status
 from orchestrator.cli.session import opened
 from orchestrator.errors import UnprovenError, UsageError, ours, program
@@ -17,7 +18,7 @@ from orchestrator.errors import UnprovenError, UsageError, ours, program
 if TYPE_CHECKING:
     from orchestrator.app.backups import Backup
 
-backup_app = typer.Typer(rich_markup_mode=None)
+backup_app = typer.Typer(cls=Unabridged, rich_markup_mode=None)
 backup_app.command("schedule")(schedule)
 backup_app.command("status")(status)
 

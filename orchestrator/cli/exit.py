@@ -150,14 +150,32 @@ def fail(error: OrchestratorError, inventory: Path | None) -> NoReturn:
     from orchestrator.adapters.screen.reporters import stderr
 
     following = error.next_step.line(str(inventory or ""), sys.argv[1:]) if error.next_step else ""
+    log = _log_failure("%s (exit %s)", error.message, error.exit_code)
     with suppress(OSError):  # the terminal is gone
-        print_error(stderr(), error, following)
+        print_error(stderr(), error, following, log)
     if "--json" in sys.argv[1:] and not _answered:  # asked here, for a command with a wrong option never begins
         from orchestrator.core.report.json_output import error_json
 
         with suppress(OSError):
-            print_json(error_json(error, following))
+            print_json(error_json(error, following, log))
     raise SystemExit(error.exit_code) from error
+
+
+def note_crash() -> None:
+    """Write the exception that is being handled to the debug log, and name the log."""
+    if log := _log_failure("unexpected error"):
+        print(f"log: {log}", file=sys.stderr)
+
+
+def _log_failure(message: str, *values: object) -> str:
+    """Log a failure with its traceback, and return the path of the log; empty without one."""
+    import logging
+
+    from orchestrator.adapters.debug_log import log_path
+
+    if path := log_path():
+        logging.getLogger(__name__).error(message, *values, exc_info=sys.exception())
+    return str(path or "")
 
 
 def leave(code: int | str) -> NoReturn:

@@ -14,9 +14,11 @@ GROUPS = {
     "One namespace": ("recover",),
     "Backups and snapshots": ("backup", "rehearse", "snapshot"),
     "Many clusters": ("fleet",),
-    "Look back": ("runs", "report", "schema"),
+    "Look back": ("runs", "report", "schema", "version"),
 }
 """The commands by heading."""
+_WHOLE_SENTENCE = 200
+"""With this limit, a long summary wraps instead of being cut."""
 
 
 class Grouped(TyperGroup):
@@ -31,7 +33,15 @@ class Grouped(TyperGroup):
             for name in (name for name in members if name in names):
                 command = self.get_command(ctx, name)
                 assert command is not None
-                rows.append((name.ljust(width), command.get_short_help_str(formatter.width - width - 6)))
+                rows.append((name.ljust(width), command.get_short_help_str(_WHOLE_SENTENCE)))
             if rows:
                 with formatter.section(heading):
                     formatter.write_dl(rows)
+
+
+class Unabridged(TyperGroup):
+    """A group of subcommands whose summaries are never cut."""
+
+    def format_commands(self, ctx: Any, formatter: Any) -> None:
+        with formatter.section("Commands"):
+            formatter.write_dl([(name, sub.get_short_help_str(_WHOLE_SENTENCE)) for name, sub in self.commands.items()])

@@ -21,13 +21,14 @@ from typer.models import CommandInfo
 
 from orchestrator.cli import objects, restore, resume, status, undo  # noqa: F401 - `objects` adds to `snapshot`
 from orchestrator.cli.backup import backup_app
-from orchestrator.cli.exit import fail, leave, load_fast
+from orchestrator.cli.exit import fail, leave, load_fast, note_crash
 from orchestrator.cli.fleet import fleet
 from orchestrator.cli.groups import Grouped
 from orchestrator.cli.init import init
 from orchestrator.cli.put_back import put_back
 from orchestrator.cli.recover import recover
 from orchestrator.cli.rehearse import rehearse
+from orchestrator.cli.repeated import repeated_option
 from orchestrator.cli.salvage import salvage
 from orchestrator.cli.schema import schema
 from orchestrator.cli.snapshot import snapshot_app
@@ -50,6 +51,13 @@ app = typer.Typer(
     cls=Grouped,
 )
 
+_HARMLESS = {
+    "orchestrator": ("check", "init", "plan", "rehearse", "report", "runs", "schema", "snapshot", "status", "version"),
+    "orchestrator backup": ("list", "status"),
+    "orchestrator snapshot": ("diff", "get", "inspect", "ls", "status", "verify"),
+}
+"""The commands that change no cluster: only these are suggested for a mistyped name."""
+
 REINIT = """Replace one failed etcd member. This is another name of `join`.
 
 Example: orchestrator reinit master-2 -i cluster.yml"""
@@ -61,6 +69,14 @@ def _version(wanted: bool) -> None:
 
         print(versions())
         raise typer.Exit
+
+
+def show_version() -> None:
+    """Show the versions for a bug report.
+
+    Example: orchestrator version
+    """
+    _version(wanted=True)
 
 
 @app.callback()
@@ -95,6 +111,7 @@ app.command()(recover)
 app.command()(rehearse)
 app.command()(fleet)
 app.command()(schema)
+app.command("version")(show_version)
 app.add_typer(snapshot_app, name="snapshot")
 app.add_typer(backup_app, name="backup")
 
@@ -107,7 +124,11 @@ def main() -> None:
     if not sys.warnoptions:  # a library's deprecation is not the operator's business; `python -W default` shows it
         warnings.simplefilter("ignore")
     try:
-        code = with_only(typed_command())(prog_name="orchestrator", standalone_mode=False)
+        _start_log()
+        command = typer.main.get_command(with_only(typed_command()))
+        if option := repeated_option(command, sys.argv[1:]):
+            fail(UsageError(f"{option} is given twice, but takes only one value"), None)
+        code = command(prog_name="orchestrator", standalone_mode=False)
     except SystemExit as stop:
         code = stop.code
     except typer.Exit as stop:
@@ -119,14 +140,30 @@ def main() -> None:
         fail(OrchestratorError(f"cannot {what}: {error.strerror}", again()), None)
     except Exception as error:  # Typer's usage errors share no public base class
         if not hasattr(error, "format_message"):
+            note_crash()
             raise
         if type(error).__name__ == "NoArgsIsHelpError":  # `orchestrator` alone: its help is the answer
             print(error.format_message())
             leave(0)
         context = getattr(error, "ctx", None)
-        command = context.command_path if context else "orchestrator"
-        fail(UsageError(_without_guess(error.format_message()), program(*command.split(), "--help")), None)
+        path = context.command_path if context else "orchestrator"
+        fail(UsageError(_without_guess(error.format_message(), path), program(*path.split(), "--help")), None)
     leave(code or 0)
+
+
+def _start_log() -> None:
+    """Start the debug log, except for help and completion, which must answer at once."""
+    if sys.argv[1:] and {"-h", "--help"}.isdisjoint(sys.argv) and "_ORCHESTRATOR_COMPLETE" not in os.environ:
+        import logging
+        import shlex
+
+        from orchestrator import __version__
+        from orchestrator.adapters.debug_log import start_log
+
+        start_log()
+        logging.getLogger(__name__).info(
+            "%s on Python %s: %s", __version__, sys.version.split()[0], shlex.join(sys.argv[1:])
+        )
 
 
 def typed_command() -> list[str]:
@@ -167,11 +204,15 @@ def _never_run() -> None:
     raise AssertionError
 
 
-def _without_guess(message: str) -> str:
+def _without_guess(message: str, path: str = "orchestrator") -> str:
     """The message, without Typer's guess at a command, which may name one that deletes data, or at an option that has
     little in common with the typed one."""
     if message.startswith("No such command"):
-        return message.partition(" Did you mean")[0]
+        message = message.partition(" Did you mean")[0]
+        guesses = get_close_matches(
+            message.partition("'")[2].rpartition("'")[0], _HARMLESS.get(path, ()), n=1, cutoff=0.7
+        )
+        return f"{message} Did you mean `{path} {guesses[0]}`?" if guesses else message
     typed, _, guess = message.removeprefix("No such option: ").partition(" (Possible options: ")
     is_far = guess and not get_close_matches(typed, guess.rstrip(")").split(", "), cutoff=0.75)
     return message.partition(" (Possible")[0] if is_far else message

@@ -19,6 +19,8 @@ if TYPE_CHECKING:
     from orchestrator.etcd.store import Stored
 
 Namespace = Annotated[str, typer.Option("-n", "--namespace", metavar="NAME", help="Only objects of this namespace.")]
+Name = Annotated[str, typer.Argument(metavar="NAME", help="Only the object with this name.")]
+Everywhere = Annotated[bool, typer.Option("-A", "--all-namespaces", help="All namespaces; the default without -n.")]
 FORMS = ("yaml", "json", "raw")
 
 
@@ -28,7 +30,9 @@ def ls(
     resource: Annotated[
         str, typer.Argument(metavar="KIND", help="For example pods; default: the number of each.")
     ] = "",
+    name: Name = "",
     namespace: Namespace = "",
+    everywhere: Everywhere = False,
     inventory: options.FileInventory = None,
     identity: options.Identity = None,
     as_json: options.Json = False,
@@ -46,14 +50,14 @@ def ls(
     def work() -> None:
         with read_alone(file, inventory, quiet=quiet) as (source, reporter):
             store = objects.open_store(source.path, reporter)
-            wanted = objects.wanted_of(store, resource, namespace)
+            wanted = objects.wanted_of(store, _joined(resource, name), "" if everywhere else namespace)
             found = objects.find(store, wanted) if resource else []
         if not resource:
             counts = store.counts
             if as_json:
-                print_json(words.counts_json(counts, namespace))
+                print_json(words.counts_json(counts, wanted.namespace))
             else:
-                print_rows(stdout(), words.count_rows(counts, namespace))
+                print_rows(stdout(), words.count_rows(counts, wanted.namespace))
         elif as_json:
             print_json(words.objects_json(found))
         else:
@@ -66,7 +70,9 @@ def ls(
 def get(
     file: File,
     what: Annotated[str, typer.Argument(metavar="WHAT", help="KIND or KIND/NAME; default: all of -n.")] = "",
+    name: Name = "",
     namespace: Namespace = "",
+    everywhere: Everywhere = False,
     out: Annotated[
         str, typer.Option("-o", "--output", metavar="FORM", help="yaml, json or raw.", autocompletion=one_of(*FORMS))
     ] = "yaml",
@@ -87,12 +93,12 @@ def get(
     def work() -> None:
         if out not in FORMS:
             raise UsageError(f"unknown form {out!r} (expected one of {', '.join(FORMS)})")
-        if not what and not namespace:
+        if not what and (everywhere or not namespace):
             following = program("orchestrator", "snapshot", "ls", file)
             raise UsageError("name an object, a kind, or a namespace with -n", following)
         with read_alone(file, inventory, quiet=quiet) as (source, reporter):
             store = objects.open_store(source.path, reporter)
-            stored = objects.find(store, objects.wanted_of(store, what, namespace))
+            stored = objects.find(store, objects.wanted_of(store, _joined(what, name), "" if everywhere else namespace))
             if out == "raw":
                 if not show_secrets and any(it.key.resource == "secrets" for it in stored):
                     raise UsageError("this is a Secret: add --show-secrets")
@@ -106,6 +112,13 @@ def get(
         _print_found(list(objects.applicable(found) if for_apply else found), out)
 
     run_alone(work)
+
+
+def _joined(kind: str, name: str) -> str:
+    """Turn kubectl's `KIND NAME` into `KIND/NAME`. Raises UsageError."""
+    if name and "/" in kind:
+        raise UsageError(f"two names are given: {kind} and {name}")
+    return f"{kind}/{name}" if name else kind
 
 
 def _print_raw(values: list[bytes]) -> None:

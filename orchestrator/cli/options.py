@@ -10,7 +10,7 @@ from typing import Annotated
 import typer
 
 from orchestrator.cli import complete
-from orchestrator.errors import UsageError
+from orchestrator.errors import UsageError, program
 
 FILE, NAME, PLACE = "FILE", "NAME", "PLACE"
 
@@ -69,6 +69,20 @@ def _use_host_timeout(text: str) -> str:
     return text
 
 
+def one_snapshot(option: str | None, argument: str | None) -> str | None:
+    """Return the snapshot that is named as an option or as an argument. Raises UsageError if there are two."""
+    if option and argument and option != argument:
+        raise UsageError(f"two snapshots are named: {argument} and --snapshot {option}")
+    return option or argument
+
+
+def required_snapshot(command: str, option: str | None, argument: str | None) -> str:
+    """Return the same for a command that needs a snapshot. Raises UsageError without one."""
+    if snapshot := one_snapshot(option, argument):
+        return snapshot
+    raise UsageError("Missing option '--snapshot'.", program("orchestrator", command, "--help"))
+
+
 Inventory = Annotated[
     Path,
     typer.Option(
@@ -97,6 +111,10 @@ FileInventory = Annotated[
     ),
 ]
 Snapshot = Annotated[str, typer.Option("--snapshot", metavar=PLACE, help="FILE, FOLDER/, MASTER:PATH, URL or latest.")]
+SnapshotOption = Annotated[
+    str | None, typer.Option("--snapshot", metavar=PLACE, help="FILE, FOLDER/, MASTER:PATH, URL or latest.")
+]
+SnapshotArgument = Annotated[str | None, typer.Argument(metavar="[PLACE]", help="The same as --snapshot.")]
 MaybeSnapshot = Annotated[
     str | None, typer.Option("--snapshot", metavar=PLACE, help="Snapshot FILE, MASTER:PATH, FOLDER/ or latest.")
 ]

@@ -11,7 +11,7 @@ import typer
 
 from orchestrator.cli import options
 from orchestrator.cli.confirm import confirm_destroyed, confirm_plan
-from orchestrator.cli.exit import fail, print_ended, print_json, run_command
+from orchestrator.cli.exit import fail, print_dry_run, print_ended, print_json, run_command
 from orchestrator.cli.session import opened, with_any_snapshot, with_snapshot
 from orchestrator.errors import NextStep, UsageError, ours, program
 
@@ -21,6 +21,7 @@ if TYPE_CHECKING:
 
 def check(
     inventory: options.Inventory,
+    place: options.SnapshotArgument = None,
     snapshot: options.MaybeSnapshot = None,
     identity: options.Identity = None,
     override: options.Override = None,
@@ -46,7 +47,7 @@ def check(
     async def work() -> None:
         overrides = frozenset(override or ())
         opening = opened(inventory, quiet=quiet, without=without, gone=gone)
-        async with with_any_snapshot(snapshot, opening) as (cluster, found):
+        async with with_any_snapshot(options.one_snapshot(snapshot, place), opening) as (cluster, found):
             facts, kept_facts, nodes, flags = None, b"", None, []
             if found:
                 from orchestrator.app.cost import read_snapshot
@@ -80,7 +81,8 @@ def check(
 
 def plan(
     inventory: options.Inventory,
-    snapshot: options.Snapshot,
+    place: options.SnapshotArgument = None,
+    snapshot: options.SnapshotOption = None,
     out: Annotated[Path | None, typer.Option("-o", "--out", metavar="FILE", help="Save the plan for `apply`.")] = None,
     runbook: Annotated[
         Path | None,
@@ -111,7 +113,7 @@ def plan(
 
     async def work() -> None:
         opening = opened(inventory, quiet=quiet, without=without, gone=gone)
-        async with with_snapshot(snapshot, opening) as (cluster, found):
+        async with with_snapshot(options.required_snapshot("plan", snapshot, place), opening) as (cluster, found):
             make = partial(planning.make_plan, strategy=strategy, tool=etcdutl, every_name=diff, take_over=take_over)
             planned = await make(cluster, found, frozenset(override or ()), inventory)
         made = planned.plan
@@ -140,7 +142,8 @@ def plan(
 
 def restore(
     inventory: options.Inventory,
-    snapshot: options.Snapshot,
+    place: options.SnapshotArgument = None,
+    snapshot: options.SnapshotOption = None,
     strategy: options.Strategy = "",
     etcdutl: options.Tool = None,
     identity: options.Identity = None,
@@ -149,6 +152,7 @@ def restore(
     gone: options.Gone = None,
     take_over: options.TakeOver = "",
     diff: options.Diff = False,
+    dry_run: options.DryRun = False,
     destroyed: options.Destroyed = None,
     confirm: options.Confirm = None,
     volumes_done: options.VolumesDone = False,
@@ -166,10 +170,14 @@ def restore(
 
     async def work() -> None:
         opening = opened(inventory, quiet=quiet, without=without, gone=gone, confirm=confirm)
-        async with with_snapshot(snapshot, opening) as (cluster, found):
+        async with with_snapshot(options.required_snapshot("restore", snapshot, place), opening) as (cluster, found):
             make = partial(planning.make_plan, strategy=strategy, tool=etcdutl, every_name=diff, take_over=take_over)
             planned = await make(cluster, found, frozenset(override or ()), inventory)
             made = planned.plan
+            if dry_run:
+                with cluster.reporter.aside():
+                    print_dry_run(made, _restore_command(made, found.address, identity), inventory, as_json, verbose)
+                return
             await confirm_plan(cluster, made, confirm, verbose, planned.rows if diff else ())
             await confirm_destroyed(cluster, made.inventory.left_out, destroyed)
             ended = await running.run_plan(

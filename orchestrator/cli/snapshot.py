@@ -9,10 +9,12 @@ import typer
 
 from orchestrator.cli import options
 from orchestrator.cli.exit import print_json, run_alone
+from orchestrator.cli.groups import Unabridged
 from orchestrator.cli.session import read_alone
 from orchestrator.errors import RefusedError
 
 snapshot_app = typer.Typer(
+    cls=Unabridged,
     help="Verify a snapshot file, or look into it. Changes nothing.",
     no_args_is_help=True,
     rich_markup_mode=None,
@@ -90,3 +92,8 @@ def inspect(
             print_inspection(stdout(), found, time.time())
 
     run_alone(work)
+
+
+snapshot_app.command(
+    "status", help="Another name of `inspect`, as in etcdutl.\n\nExample: orchestrator snapshot status backup.db"
+)(inspect)

@@ -38,6 +38,7 @@ OUTER = {
     "ports": set(),
     "engine": set(),
     "adapters": {
+        "platformdirs",
         "apprise",
         "asyncssh",
         "backports",

@@ -25,6 +25,7 @@ HOW_IT_WORKS = ROOT / "docs/how-it-works.md"
 FOREIGN_OPTIONS = {
     "--collect",
     "--config-file",
+    "--etcd-servers",
     "--control-plane",
     "--file",
     "--format",
@@ -85,9 +86,7 @@ def test_command_lines_are_found() -> None:
     assert "orchestrator finish -i prod-1.yml" in typed_in(ROOT / "README.md")
 
 
-@pytest.mark.parametrize(
-    "line", ["orchestrator plan -i x.yml", "orchestrator frobnicate x y", "orchestrator status --no"]
-)
+@pytest.mark.parametrize("line", ["orchestrator apply", "orchestrator frobnicate x y", "orchestrator status --no"])
 def test_a_wrong_command_line_does_not_parse(line: str) -> None:
     with pytest.raises(Exception, match=r"(?i)missing|no such"):
         parse(line)
@@ -120,7 +119,7 @@ def test_every_option_is_in_the_reference(command: str, flag: str) -> None:
 
 @pytest.mark.parametrize("name", sorted(commands.all_commands()))
 def test_every_command_shows_an_example_of_itself(name: str) -> None:
-    assert f"Example: orchestrator {name} " in commands.all_commands()[name].help
+    assert f"Example: orchestrator {name} " in f"{commands.all_commands()[name].help} "
 
 
 @GUIDE

@@ -59,7 +59,7 @@ def print_down(console: Console, down: Mapping[str, Sequence[str]]) -> None:
             print_text(console, line, f"{DOWN_LABEL}: ", "bold red")
 
 
-def print_error(console: Console, error: OrchestratorError, following: str = "") -> None:
+def print_error(console: Console, error: OrchestratorError, following: str = "", log: str = "") -> None:
     """Print a failure: what, where and why, then the command that continues from here."""
     first, *others = harmless(error.message).splitlines() or [""]
     print_text(console, first, "error: ", "bold red")
@@ -67,5 +67,7 @@ def print_error(console: Console, error: OrchestratorError, following: str = "")
     print_down(console, error.down or {})
     if error.details:
         console.print(Text(f"details: {error.details}", style="dim"), soft_wrap=True)
+    if log:
+        console.print(Text(f"log: {log}", style="dim"), soft_wrap=True)
     if following:
         print_next(console, following)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 from types import TracebackType
@@ -87,6 +88,7 @@ class LiveReporter:
         self._board.waiting(reasons)
 
     def note(self, text: str) -> None:
+        logging.getLogger(__name__).info("%s", text)
         within = f"{self._board.heading}: " if self._board.name else ""
         self._print(Text(within + printable(text)))
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 import threading
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
@@ -88,6 +89,7 @@ class PlainReporter:
             self._print_reason(host, f"{phase}.barrier", reason)
 
     def note(self, text: str) -> None:
+        logging.getLogger(__name__).info("%s", text)
         self._print(printable(text))
 
     def tick(self) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 import sys
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
@@ -47,7 +48,7 @@ class QuietReporter:
         pass
 
     def note(self, text: str) -> None:
-        pass
+        logging.getLogger(__name__).info("%s", text)
 
 
 def stdout() -> Console:

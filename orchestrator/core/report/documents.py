@@ -184,5 +184,6 @@ class ErrorDocument(Document):
     error: str
     details: str
     next: str
+    log: str = Field("", description="The path of the command's debug log.")
     exit_code: int
     down: StillDown = Field(default_factory=dict)

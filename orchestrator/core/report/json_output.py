@@ -223,12 +223,13 @@ def backup_status_json(found: Iterable[BackupStatus], silent: Mapping[str, str])
     return BackupStatusDocument(masters=tuple(found), silent=dict(silent))
 
 
-def error_json(error: OrchestratorError, following: str = "") -> ErrorDocument:
+def error_json(error: OrchestratorError, following: str = "", log: str = "") -> ErrorDocument:
     """The lines of a failure. ``following`` is the next command."""
     return ErrorDocument(
         error=error.message,
         details=error.details,
         next=following,
+        log=log,
         exit_code=error.exit_code,
         down=down_json(error.down),
     )

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import subprocess
 import sys
 from dataclasses import dataclass
@@ -20,7 +21,7 @@ class Ended:
 def orchestrator(*words: str | Path) -> Ended:
     argv = [sys.executable, "-m", "orchestrator", "snapshot", *map(str, words)]
     done = subprocess.run(argv, capture_output=True, text=True, check=False, timeout=60)
-    return Ended(done.returncode, done.stdout, done.stderr)
+    return Ended(done.returncode, done.stdout, re.sub(r"^log: .*\n", "", done.stderr, flags=re.MULTILINE))
 
 
 def document(*words: str | Path) -> Any:

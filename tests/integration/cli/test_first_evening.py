@@ -121,7 +121,7 @@ def test_a_backup_from_a_pipe_is_a_good_one(line: str, folder: Path) -> None:
         (
             "restore --snapshot a.db --override quorum-healthy --override nonsense",
             64,
-            "Invalid value for '--override': no check 'nonsense' can be overridden; known: api-server, ",
+            "Invalid value for '--override': no check 'nonsense' can be overridden; known: ",
             "orchestrator restore --help",
         ),
         ("restore --snapshot a.db --confirm Prod-1", 5, "not confirmed: the cluster is prod-1, not 'Prod-1'", ""),

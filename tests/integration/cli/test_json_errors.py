@@ -52,9 +52,10 @@ def test_every_command_prints_its_failure(path: list[str], typed: Type, tmp_path
         "next": next((it for words, it in other.items() if words in document["error"]), f"ls -l {missing}"),
         "exit_code": 64,
         "down": {},
+        "log": document["log"],
     }
     assert code == 64
-    assert err.endswith(f"error: {document['error']}\nnext: {document['next']}\n")
+    assert err.endswith(f"error: {document['error']}\nlog: {document['log']}\nnext: {document['next']}\n")
 
 
 @pytest.mark.parametrize("words", [["plan", "--json"], ["plan", "--json", "--no-such-option"]], ids=" ".join)

@@ -158,7 +158,7 @@ def test_readable_part_of_a_damaged_file_is_listed(tmp_path):
     database.parent.mkdir(parents=True)
     database.write_bytes(whole)
     ended = orchestrator("ls", tmp_path / "data", "configmaps")
-    assert (ended.code, "1 damaged page skipped" in ended.err) == (0, True), ended
+    assert (ended.code, "damaged page" in ended.err) == (0, True), ended
     assert 250 < len(ended.out.splitlines()) < 300
 
 

@@ -61,7 +61,7 @@ def test_wrong_word_is_refused_before_any_login(
             "No such option: --summry (Possible options: --summary)",
             "No such option: --summry (Possible options: --summary)",
         ),
-        ("No such command 'init'. Did you mean 'reinit', 'finish'?", "No such command 'init'."),
+        ("No such command 'finsh'. Did you mean 'finish'?", "No such command 'finsh'."),
         ("Missing option '--snapshot'.", "Missing option '--snapshot'."),
     ],
 )

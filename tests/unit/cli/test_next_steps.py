@@ -51,7 +51,7 @@ SPREAD = {
         "--etcdutl",
         "etcdutl",
     ),
-    "command.split()": ("orchestrator", "plan"),
+    "path.split()": ("orchestrator", "plan"),
     "shlex.split(worst.next)": ("orchestrator", "check", "-i", "prod.yml"),
     "shown": ("describe", "node", "worker-1"),
 }

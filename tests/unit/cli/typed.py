@@ -40,6 +40,7 @@ def needed(path: list[str], file: str) -> list[str]:
         "put-back": ["-i", file, "--from", file],
         "snapshot verify": [file],
         "snapshot inspect": [file],
+        "snapshot status": [file],
         "snapshot ls": [file],
         "snapshot get": [file, "pods"],
         "rehearse": [file],

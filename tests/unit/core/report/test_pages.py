@@ -143,3 +143,9 @@ def test_without_the_laptop_the_hosts_tell_the_story() -> None:
     assert found.is_complete
     assert [(it.step, it.ok) for it in found.steps] == [("workers.restart", True)]
     assert "unknown" in page(read_templates(), HTML, found)
+
+
+def test_markdown_names_the_snapshot_and_its_sha256():
+    plan = builders.plan()
+    text = page(read_templates(), MARKDOWN, report_of(plan, ""))
+    assert ("| snapshot | " in text, f"| sha256 | {plan.snapshot.sha256} |" in text) == (True, True)

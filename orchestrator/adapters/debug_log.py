@@ -1,0 +1,51 @@
+"""The debug log that every command writes on the laptop."""
+
+from __future__ import annotations
+
+import logging
+import os
+import re
+import time
+from contextlib import suppress
+from pathlib import Path
+
+import platformdirs
+
+_KEPT_LOGS = 50
+_SECRETS = re.compile(r"(?<=://)[^/\s@]*:[^/\s@]*(?=@)|(?<=\?)\w[\w-]*=\S+|AGE-SECRET-KEY-\w+|-----BEGIN .*", re.DOTALL)
+"""What an operator may type by mistake: a password or a signature in a URL, or a private key for a public one."""
+
+_logger = logging.getLogger("orchestrator")
+
+
+class _Redacting(logging.Formatter):
+    converter = staticmethod(time.gmtime)
+
+    def format(self, record: logging.LogRecord) -> str:
+        return _SECRETS.sub("***", super().format(record))
+
+
+def start_log() -> None:
+    """Send this package's log records to a new private file. Without a writable directory there is no log."""
+    if _logger.handlers:
+        return
+    _logger.addHandler(logging.NullHandler())
+    logging.raiseExceptions = False  # a full disk must not fill the screen
+    directory = platformdirs.user_log_path("orchestrator")
+    path = directory / f"{time.strftime('%Y%m%dt%H%M%Sz', time.gmtime())}-{os.getpid()}.log"
+    with suppress(OSError):
+        directory.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+        directory.mkdir(mode=0o700, exist_ok=True)
+        path.touch(mode=0o600)
+        handler = logging.FileHandler(path, encoding="utf-8", errors="backslashreplace")
+        handler.setFormatter(_Redacting("%(asctime)sZ %(levelname)s %(name)s: %(message)s"))
+        _logger.addHandler(handler)
+        _logger.setLevel(logging.DEBUG)
+        for old in sorted(directory.glob("[0-9]*t*z-*.log"))[:-_KEPT_LOGS]:
+            old.unlink(missing_ok=True)
+
+
+def log_path() -> Path | None:
+    """Return the file of this command's log, if it has one."""
+    files = (handler for handler in _logger.handlers if isinstance(handler, logging.FileHandler))
+    return next((Path(handler.baseFilename) for handler in files), None)

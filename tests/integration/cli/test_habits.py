@@ -1,0 +1,41 @@
+"""Habits from other tools, and the debug log."""
+
+import json
+import os
+import re
+import subprocess
+import sys
+from pathlib import Path
+
+from tests.support import snapshots
+
+
+def run(*words):
+    argv = [sys.executable, "-m", "orchestrator", *map(str, words)]
+    return subprocess.run(argv, capture_output=True, text=True, env=os.environ | {"COLUMNS": "80"}, timeout=120)
+
+
+def test_failure_names_a_private_log_without_the_secrets_that_were_typed():
+    ended = run("snapshot", "verify", "sftp://ops:hunter2@127.0.0.1/a.db?signature=hunter2", "--json")
+    log = Path(json.loads(ended.stdout)["log"])
+    assert f"log: {log}\n" in ended.stderr
+    assert ("snapshot verify" in log.read_text(), "hunter2" in log.read_text()) == (True, False)
+    assert log.stat().st_mode & 0o777 == 0o600
+
+
+def test_only_commands_that_change_nothing_are_suggested():
+    assert "Did you mean `orchestrator status`?" in run("stauts").stderr
+    assert "Did you mean" not in run("finsh").stderr
+
+
+def test_no_summary_is_cut_at_80_columns():
+    for group in ((), ("snapshot",), ("backup",)):
+        assert not re.search(r"\w\.\.\.$", run(*group, "--help").stdout, re.MULTILINE)
+
+
+def test_words_of_kubectl_and_etcdutl(tmp_path):
+    file = snapshots.make_snapshot(tmp_path, keys=3, value_bytes=20)
+    listed = json.loads(run("snapshot", "ls", file, "configmap", "object-0000001", "-A", "--json").stdout)
+    assert [entry["name"] for entry in listed["objects"]] == ["object-0000001"]
+    assert json.loads(run("snapshot", "status", file, "--json").stdout)["kind"] == "snapshot"
+    assert run("version").stdout.startswith("orchestrator 0.")
