@@ -41,7 +41,8 @@ resources:
 def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """`snapshot.db` of a cluster with encrypted Secrets and a custom resource, and its `encryption.yml`.
 
-    Its keys have another prefix, one kind is not in the preferred version of its group, and one needs a beta API.
+    Its keys have another prefix, and one kind is not in the preferred version of its group. `beta.db` has one more
+    object, which needs a beta API.
     """
     folder = tmp_path_factory.mktemp("plane")
     (folder / "encryption.yml").write_text(CONFIGURATION % SECRET)
@@ -57,14 +58,15 @@ def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
         plane.kubectl("wait", "--for=condition=Established", "crd", "--all")
         plane.kubectl("create", "--validate=false", f"--filename={folder}/gadgets.yml")
         plane.kubectl("apply", f"--filename={MANIFESTS}/widget.yml")
-        plane.kubectl("create", "--filename=-", stdin=OF_A_BETA_API)
         plane.snapshot(folder / "snapshot.db")
+        plane.kubectl("create", "--filename=-", stdin=OF_A_BETA_API)
+        plane.snapshot(folder / "beta.db")
     return folder
 
 
 def argv(folder: Path, *words: str) -> list[str]:
     programs = (f"--etcd={snapshots.BINARIES}", f"--kube-apiserver={PROGRAMS['kube-apiserver']}")
-    return [sys.executable, "-m", "orchestrator", "rehearse", f"{folder}/snapshot.db", *programs, *words]
+    return [sys.executable, "-m", "orchestrator", "rehearse", f"{folder}/beta.db", *programs, *words]
 
 
 def rehearse(folder: Path, home: Path, *words: str) -> subprocess.CompletedProcess[str]:

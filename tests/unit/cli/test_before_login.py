@@ -5,6 +5,7 @@ from __future__ import annotations
 import sys
 from pathlib import Path
 
+import asyncssh  # noqa: F401  # its import runs ldconfig, and no unit test may start a process
 import pytest
 
 from orchestrator.cli.main import _without_guess, expanded, main
