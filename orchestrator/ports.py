@@ -172,7 +172,7 @@ class ApiServer(Protocol):
     """The API server of a live cluster."""
 
     async def ask(self, requests: Sequence[Request]) -> tuple[Answer, ...]:
-        """Send the requests, one after another, and return the answers. A request may be sent again after a broken
+        """Send the requests, in any order, and return the answer to each. A request may be sent again after a broken
         connection. Raises OrchestratorError if the API server cannot be asked."""
         ...
 

@@ -17,6 +17,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import Self
+from urllib.parse import urlsplit
 
 from orchestrator.adapters.local_socket import SocketConnection
 from orchestrator.core.hosts.api_calls import Answer, Request, read_answer
@@ -32,6 +33,7 @@ exec 3<&-
 wait "$proxy"
 """
 _POLL_S = 0.05
+_CONNECTIONS = 6
 
 
 class Kubectl:
@@ -55,6 +57,8 @@ class Kubectl:
     def __enter__(self) -> Self:
         self._folder = Path(tempfile.mkdtemp(prefix="orchestrator-"))
         argv = [*self._argv, "proxy", f"--unix-socket={self._socket}", "--reject-paths=^$"]
+        if urlsplit(self.server).path.strip("/"):  # Rancher: without the path, requests go to its own cluster
+            argv.append("--append-server-path")
         with self._log.open("wb") as log:
             words = ["sh", "-c", _SUPERVISOR, "sh", *argv]
             self._process = subprocess.Popen(words, stdin=subprocess.PIPE, stderr=log, start_new_session=True)
@@ -75,10 +79,13 @@ class Kubectl:
         return self._folder / "log"
 
     async def ask(self, requests: Sequence[Request]) -> tuple[Answer, ...]:
-        return await asyncio.to_thread(self._ask, requests)
+        await asyncio.to_thread(self._wait)
+        size = -(-len(requests) // _CONNECTIONS) or 1
+        shares = (requests[start : start + size] for start in range(0, len(requests), size))
+        answers = await asyncio.gather(*(asyncio.to_thread(self._ask, share) for share in shares))
+        return tuple(answer for share in answers for answer in share)
 
     def _ask(self, requests: Sequence[Request]) -> tuple[Answer, ...]:
-        self._wait()
         connection = SocketConnection(self._socket, ANSWER_S)
         try:
             return tuple(_send(connection, request) for request in requests)

@@ -3,38 +3,41 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
+from contextlib import suppress
 
+from orchestrator.adapters.at_rest import Keys
 from orchestrator.app.objects import Found, Json, read
 from orchestrator.core.cost.comparison import Comparison
 from orchestrator.core.model.cost import ResourceCost
+from orchestrator.core.objects.differences import written_differences
 from orchestrator.core.report.objects import ChangedObject
-from orchestrator.core.snapshots.differences import written_differences
 from orchestrator.etcd.keyindex import KeyIndex
 from orchestrator.etcd.live import value_of
+from orchestrator.etcd.objects import ENCRYPTED, ObjectError
 from orchestrator.etcd.registry import ObjectKey, read_key
 from orchestrator.etcd.store import Store, Stored, checksum
 
 
-def compare(before: Store, after: Store) -> tuple[ResourceCost, ...]:
+def compare(before: Store, after: Store, keys: Keys) -> tuple[ResourceCost, ...]:
     """What was created, changed and deleted from one snapshot to the other."""
-    index = _Contents()
-    before.read(index)
-    comparison = Comparison(index.keys, after.prefix.decode("utf-8", "replace"), 0, every_name=True)
-    after.read(_Against(comparison))
+    contents = _Contents(keys)
+    before.read(contents)
+    comparison = Comparison(contents.index, after.prefix.decode("utf-8", "replace"), 0, every_name=True)
+    after.read(_Against(comparison, keys))
     return comparison.result(0)[1]
 
 
 def compare_values(
-    old: Store, new: Store, rows: Iterable[ResourceCost], *, show_secrets: bool
+    old: Store, new: Store, rows: Iterable[ResourceCost], keys: Keys, *, show_secrets: bool
 ) -> Iterator[ChangedObject]:
     """The fields that differ in each changed object of ``rows``, the result of ``compare``."""
-    keys = [
+    changed = [
         ObjectKey(row.resource, row.namespace, name.removeprefix(f"{row.namespace}/") if row.namespace else name)
         for row in rows
         for name in row.changed.names
     ]
-    before, after = (_read_all(store, new.prefix, frozenset(keys)) for store in (old, new))
-    for key in keys:
+    before, after = (_read_all(store, new.prefix, frozenset(changed), keys) for store in (old, new))
+    for key in changed:
         one, other = before[key], after[key]
         names = key._asdict()
         if fault := one.fault or other.fault:
@@ -48,10 +51,12 @@ def _whole(found: Found) -> dict[str, Json]:
     return {**found.value, "(unknown)": {it.path: list(it.values) for it in found.unknown}}
 
 
-def _read_all(store: Store, prefix: bytes, keys: frozenset[ObjectKey]) -> dict[ObjectKey, Found]:
-    chosen = _Chosen(prefix, keys)
+def _read_all(store: Store, prefix: bytes, wanted: frozenset[ObjectKey], keys: Keys) -> dict[ObjectKey, Found]:
+    if not wanted:
+        return {}
+    chosen = _Chosen(prefix, wanted)
     store.read(chosen)
-    return {it.key: it for it in read(chosen.found, secrets=True)}
+    return {it.key: it for it in read(chosen.found, keys, secrets=True)}
 
 
 class _Chosen:
@@ -64,24 +69,33 @@ class _Chosen:
     def add(self, user_key: bytes, pair: memoryview, revision: int) -> None:
         key = read_key(self._prefix, user_key)
         if key in self._keys:
-            self.found.append(Stored(key, value_of(pair), revision))
+            self.found.append(Stored(key, value_of(pair), revision, user_key))
+
+
+def _checksum(user_key: bytes, pair: memoryview, keys: Keys) -> int:
+    """Prefer the plaintext: the same object is encrypted differently each time."""
+    value = value_of(pair)
+    if keys.keys and value.startswith(ENCRYPTED):
+        with suppress(ObjectError):
+            value = keys.decrypt(value, user_key)
+    return checksum(value)
 
 
 class _Contents:
     """Consumer that remembers a checksum of each key's value."""
 
-    def __init__(self) -> None:
-        self.keys = KeyIndex()
+    def __init__(self, keys: Keys) -> None:
+        self.index, self._keys = KeyIndex(), keys
 
     def add(self, user_key: bytes, pair: memoryview, _revision: int) -> None:
-        self.keys.add(user_key, pair, checksum(pair))
+        self.index.add(user_key, pair, _checksum(user_key, pair, self._keys))
 
 
 class _Against:
     """Consumer that compares with the remembered checksums."""
 
-    def __init__(self, comparison: Comparison) -> None:
-        self._comparison = comparison
+    def __init__(self, comparison: Comparison, keys: Keys) -> None:
+        self._comparison, self._keys = comparison, keys
 
     def add(self, user_key: bytes, pair: memoryview, _revision: int) -> None:
-        self._comparison.add(user_key, checksum(pair))
+        self._comparison.add(user_key, _checksum(user_key, pair, self._keys))

@@ -3,44 +3,29 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from orchestrator.adapters.at_rest import NO_KEYS, Keys
 from orchestrator.adapters.kubernetes_schema import read_schema
 from orchestrator.adapters.snapshot_file import open_keys, open_snapshot
 from orchestrator.app.located import reading
-from orchestrator.core.snapshots.objects import (
-    MASKED,
-    are_written_for,
-    for_apply,
-    has_ended,
-    is_made_again,
-    masked,
-    resource_named,
-    services_with_selector,
-)
-from orchestrator.core.snapshots.recovery import NAMESPACES, place_of
+from orchestrator.core.objects.authored import MASKED, for_apply, masked
+from orchestrator.core.objects.names import custom_resource_named, resource_named
+from orchestrator.core.objects.recovery import DEFINITIONS, NAMESPACES, place_of
+from orchestrator.core.objects.selection import skipped
 from orchestrator.core.text import count, with_advice
 from orchestrator.errors import RefusedError, UsageError
 from orchestrator.etcd.objects import ObjectError
 from orchestrator.etcd.registry import ObjectKey
 from orchestrator.etcd.schema import UnknownField
 from orchestrator.etcd.snapshot import SnapshotError
-from orchestrator.etcd.store import Store, Stored
+from orchestrator.etcd.store import Query, Store, Stored
 from orchestrator.ports import Reporter
 
 Json = Any
-
-
-@dataclass(frozen=True, slots=True)
-class Wanted:
-    """Which objects are meant. Empty: all of them."""
-
-    resource: str = ""
-    namespace: str = ""
-    name: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,13 +41,13 @@ class Found:
 
 def open_store(path: Path, reporter: Reporter) -> Store:
     """Read the keys of a snapshot, with progress. Raises UsageError, or RefusedError if it cannot be read."""
-    skipped: list[str] = []
+    damaged: list[str] = []
     with reading(path, reporter) as progress:
-        store = Store(open_keys(path, progress, skipped))
-    if skipped:
+        store = Store(open_keys(path, progress, damaged))
+    if damaged:
         with reporter.aside():
             print(
-                f"warning: {count(len(skipped), 'damaged page')} skipped ({skipped[0]}): objects may be missing, be "
+                f"warning: {count(len(damaged), 'damaged page')} skipped ({damaged[0]}): objects may be missing, be "
                 "shown in an older version, or be shown although they were deleted",
                 file=sys.stderr,
             )
@@ -78,37 +63,51 @@ def open_intact_store(path: Path, reporter: Reporter, *, allow_unhashed: bool) -
         raise RefusedError(with_advice(error.message, "without another backup, try `snapshot get`")) from error
 
 
-def wanted_of(store: Store, text: str, namespace: str) -> Wanted:
-    """Parse `RESOURCE[/NAME]`. Raises UsageError if the snapshot has no such resource or namespace."""
-    if namespace and namespace not in {found for _, found in store.counts}:
-        raise UsageError(f"the snapshot has nothing in the namespace {namespace}")
-    if not text:
-        return Wanted(namespace=namespace)
+def queries(store: Store, text: str, namespaces: Sequence[str], keys: Keys = NO_KEYS) -> list[Query]:
+    """Parse `RESOURCE[/NAME]`, for each namespace. Raises UsageError if the snapshot has no such resource or
+    namespace."""
+    if absent := sorted({*namespaces} - {"", *(found for _, found in store.counts)}):
+        raise UsageError(f"the snapshot has nothing in the namespace {absent[0]}")
     word, _, name = text.partition("/")
-    return Wanted(resource_named(word, {resource for resource, _ in store.counts}), namespace, name)
+    resource = _resource(store, word, keys) if text else ""
+    if resource and not any(namespace for found, namespace in store.counts if found == resource):
+        namespaces = ()  # as in kubectl, -n does not apply to a cluster-wide resource
+    return [Query(resource, namespace, name) for namespace in namespaces or ("",)]
 
 
-def find(store: Store, wanted: Wanted) -> list[Stored]:
-    """The objects, in the order of their names. Raises UsageError if there is none."""
-    found = sorted(store.find(wanted.resource, wanted.namespace, wanted.name), key=lambda it: it.key)
-    if not found:
-        what = "/".join(part for part in (wanted.resource, wanted.name) if part) or "object"
-        where = f" in the namespace {wanted.namespace}" if wanted.namespace else ""
-        raise UsageError(f"the snapshot has no {what}{where}")
+def _resource(store: Store, word: str, keys: Keys) -> str:
+    known = {resource for resource, _ in store.counts}
+    try:
+        return resource_named(word, known)
+    except UsageError:
+        definitions = read(list(store.find(Query(DEFINITIONS))), keys, secrets=False)
+        if found := custom_resource_named(word, (it.value for it in definitions if not it.fault)):
+            return found
+        raise
+
+
+def find(store: Store, *asked: Sequence[Query]) -> list[Stored]:
+    """Return the objects in the order of their names. Raises UsageError if a group of queries matches none."""
+    found = sorted(store.find(*(query for group in asked for query in group)), key=lambda it: it.key)
+    for group in asked:
+        if not any(query.matches(it.key) for it in found for query in group):
+            what = "/".join(part for part in (group[0].resource, group[0].name) if part) or "object"
+            where = " or ".join(query.namespace for query in group)
+            raise UsageError(f"the snapshot has no {what}{f' in the namespace {where}' if where else ''}")
     return found
 
 
 def with_namespace(store: Store, stored: list[Stored], namespace: str) -> list[Stored]:
     """The objects of a namespace with the Namespace itself, in the order in which they can be created."""
-    return sorted((*store.find(NAMESPACES, "", namespace), *stored), key=lambda it: place_of(it.key))
+    return sorted((*store.find(Query(NAMESPACES, "", namespace)), *stored), key=lambda it: place_of(it.key))
 
 
-def read(stored: list[Stored], *, secrets: bool) -> Iterator[Found]:
+def read(stored: list[Stored], keys: Keys, *, secrets: bool) -> Iterator[Found]:
     """The objects as the API shows them; without ``secrets``, the values of Secrets are masked."""
     schema = read_schema()
     for it in stored:
         try:
-            value, unknown = schema.decode(it.value)
+            value, unknown = schema.decode(keys.decrypt(it.value, it.etcd_key))
         except ObjectError as error:
             yield Found(it.key, {}, fault=str(error))
             continue
@@ -119,14 +118,12 @@ def read(stored: list[Stored], *, secrets: bool) -> Iterator[Found]:
         yield Found(it.key, value, unknown)
 
 
-def applicable(found: Iterable[Found]) -> Iterator[Found]:
-    """The objects that somebody must make again after they were deleted, without what their cluster had added."""
+def applicable(found: Iterable[Found], *, is_named: bool) -> Iterator[Found]:
+    """Yield the objects that nothing recreates, or all that are asked for by name, as their author wrote them."""
     found = tuple(found)
-    services = services_with_selector(it.value for it in found)
+    skips = {} if is_named else skipped({it.key: it.value for it in found if not it.fault})
     for it in found:
         if it.fault:
             yield it
-        elif not (
-            is_made_again(it.key.resource, it.value) or are_written_for(it.value, services) or has_ended(it.value)
-        ):
+        elif it.key not in skips:
             yield Found(it.key, for_apply(it.value), it.unknown)

@@ -10,6 +10,7 @@ import typer
 from orchestrator.cli import options
 from orchestrator.cli.complete import one_of
 from orchestrator.cli.exit import print_json, run_alone, warn
+from orchestrator.cli.keys import read_keys
 from orchestrator.cli.session import read_alone
 from orchestrator.cli.snapshot import File, snapshot_app
 from orchestrator.errors import RefusedError, UsageError, program
@@ -50,8 +51,8 @@ def ls(
     def work() -> None:
         with read_alone(file, inventory, quiet=quiet) as (source, reporter):
             store = objects.open_store(source.path, reporter)
-            wanted = objects.wanted_of(store, _joined(resource, name), "" if everywhere else namespace)
-            found = objects.find(store, wanted) if resource else []
+            (wanted,) = objects.queries(store, _joined(resource, name), ["" if everywhere else namespace])
+            found = objects.find(store, [wanted]) if resource else []
         if not resource:
             counts = store.counts
             if as_json:
@@ -80,6 +81,7 @@ def get(
         bool, typer.Option("--for-apply", help="Leave out what the cluster adds or makes again.")
     ] = False,
     show_secrets: Annotated[bool, typer.Option("--show-secrets", help="Show the values of Secrets.")] = False,
+    encryption_config: options.EncryptionConfig = None,
     inventory: options.FileInventory = None,
     identity: options.Identity = None,
     quiet: options.Quiet = False,
@@ -89,6 +91,7 @@ def get(
     Example: orchestrator snapshot get backup.db -n shop --for-apply
     """
     from orchestrator.app import objects
+    from orchestrator.etcd.objects import encryption_of
 
     def work() -> None:
         if out not in FORMS:
@@ -96,9 +99,11 @@ def get(
         if not what and (everywhere or not namespace):
             following = program("orchestrator", "snapshot", "ls", file)
             raise UsageError("name an object, a kind, or a namespace with -n", following)
+        keys = read_keys(encryption_config, inventory, asks_masters=False)
         with read_alone(file, inventory, quiet=quiet) as (source, reporter):
             store = objects.open_store(source.path, reporter)
-            stored = objects.find(store, objects.wanted_of(store, _joined(what, name), "" if everywhere else namespace))
+            (wanted,) = objects.queries(store, _joined(what, name), ["" if everywhere else namespace], keys)
+            stored = objects.find(store, [wanted])
             if out == "raw":
                 if not show_secrets and any(it.key.resource == "secrets" for it in stored):
                     raise UsageError("this is a Secret: add --show-secrets")
@@ -108,8 +113,10 @@ def get(
                 stored = objects.with_namespace(store, stored, namespace)
         if for_apply and not show_secrets:
             stored = _without_secrets(stored)
-        found = objects.read(stored, secrets=show_secrets)
-        _print_found(list(objects.applicable(found) if for_apply else found), out)
+        if not encryption_config and any(encryption_of(it.value) for it in stored):
+            keys = read_keys(None, inventory, asks_masters=True)
+        found = objects.read(stored, keys, secrets=show_secrets)
+        _print_found(list(objects.applicable(found, is_named=bool(wanted.name)) if for_apply else found), out)
 
     run_alone(work)
 
@@ -165,6 +172,7 @@ def diff(
     new: File,
     values: Annotated[bool, typer.Option("--values", help="Show also which fields have changed, and how.")] = False,
     show_secrets: Annotated[bool, typer.Option("--show-secrets", help="Show the values of Secrets.")] = False,
+    encryption_config: options.EncryptionConfig = None,
     inventory: options.FileInventory = None,
     identity: options.Identity = None,
     as_json: options.Json = False,
@@ -181,14 +189,15 @@ def diff(
     from orchestrator.core.report.objects import change_lines, changes_json
 
     def work() -> None:
+        keys = read_keys(encryption_config, inventory, asks_masters=values)
         with (
             read_alone(old, inventory, quiet=quiet) as (one, _),
             read_alone(new, inventory, quiet=quiet) as (other, reporter),
         ):
             before, after = objects.open_store(one.path, reporter), objects.open_store(other.path, reporter)
-            rows = compare(before, after)
+            rows = compare(before, after, keys)
             inside = rows if values else ()
-            changed = tuple(compare_values(before, after, inside, show_secrets=show_secrets))
+            changed = tuple(compare_values(before, after, inside, keys, show_secrets=show_secrets))
         if as_json:
             print_json(changes_json(rows, changed))
         else:

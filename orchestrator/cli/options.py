@@ -145,6 +145,10 @@ Override = Annotated[
         autocompletion=complete.overrides,
     ),
 ]
+EncryptionConfig = Annotated[
+    str | None,
+    typer.Option("--encryption-config", metavar="FILE", help="The masters' encryption configuration."),
+]
 HostTimeout = Annotated[
     str,
     typer.Option(metavar="SECONDS", callback=_use_host_timeout, help="Wait this long for a slow host; default: 60."),

@@ -42,10 +42,7 @@ def rehearse(
     image: Annotated[
         list[str] | None, typer.Option("--image", metavar="IMAGE", help="Take these programs from an image.")
     ] = None,
-    encryption_config: Annotated[
-        str | None,
-        typer.Option("--encryption-config", metavar="FILE", help="The masters' encryption configuration."),
-    ] = None,
+    encryption_config: options.EncryptionConfig = None,
     report: Annotated[
         Path | None, typer.Option("--report", metavar="FOLDER", help="Write a report: HTML, Markdown, JSON.")
     ] = None,

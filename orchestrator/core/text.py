@@ -103,6 +103,8 @@ def printable(text: str) -> str:
 
 def harmless(text: str) -> str:
     """Return the text with its lines, without any other control character for the terminal."""
+    if text.isprintable():
+        return text
     return "".join(character if character.isprintable() or character == "\n" else "?" for character in text)
 
 

@@ -109,6 +109,9 @@ ANSWER_S = 35.0
 EARLY_S = 30.0
 """Until a new kind is served, or a controller has written what others need: seconds, on a busy cluster some more."""
 
+WEBHOOK_S = 180.0
+"""Until a recovered pod serves its webhook: it may have to pull its image first."""
+
 EARLY_POLL_S = 1.0
 """Between two attempts to write what came too early."""
 

@@ -1,23 +1,26 @@
 """Fields of a stored Kubernetes object, in Protocol Buffers or JSON.
 
 The API server stores a built-in kind as ``k8s\\0`` and a runtime.Unknown, which names the kind and contains the
-object. Custom resources are JSON, and with `--storage-media-type=application/json` all objects are. Values that are
-encrypted at rest start with ``k8s:enc:``.
+object. Custom resources are JSON or CBOR, and with `--storage-media-type=application/json` all objects are JSON. Values
+that are encrypted at rest start with ``k8s:enc:``.
 
 A field has two names: its number in the ``generated.proto`` and its name in JSON. A missing field is empty, as in
 both formats; malformed bytes raise ``ObjectError``.
 """
 
 import json
-from collections.abc import Iterator
+from base64 import b64encode
+from collections.abc import Iterator, Mapping
 from typing import Any, NamedTuple
 
 from orchestrator.etcd import wire
 
 PREFIX = b"k8s\0"
+CBOR = b"\xd9\xd9\xf7"
 Part = memoryview | dict[str, Any]
 """An object or a message within it."""
 
+_BASE64_TAG = 22
 _RAW = 2  # of runtime.Unknown
 ENCRYPTED = b"k8s:enc:"
 _HEADER_BYTES = 512
@@ -43,12 +46,43 @@ def open_object(value: bytes) -> Part:
     """Return the object itself. Raises ``ObjectError`` if it is encrypted or has neither of the two formats."""
     if value.startswith(PREFIX):
         return _nested(memoryview(value)[len(PREFIX) :], _RAW)
+    if value.startswith(CBOR):
+        return read_cbor(value)
     try:
         found = json.loads(value)
     except (ValueError, RecursionError) as error:
         raise ObjectError(f"the value starts with {value[:12]!r}: neither {PREFIX!r} nor JSON") from error
     if not isinstance(found, dict):
         raise ObjectError("the value is JSON, but not an object")
+    return found
+
+
+def read_cbor(value: bytes) -> dict[str, Any]:
+    """Return a CBOR object as JSON has it. Raises ``ObjectError``.
+
+    Source: k8s.io/apimachinery pkg/runtime/serializer/cbor. It writes text as byte strings, and tags real bytes.
+    """
+    import cbor2
+
+    def as_json(item: object) -> object:
+        if isinstance(item, Mapping):
+            return {as_json(name): as_json(it) for name, it in item.items()}
+        if isinstance(item, list | tuple):
+            return [as_json(it) for it in item]
+        if isinstance(item, bytes):
+            return item.decode("utf-8", "replace")
+        if isinstance(item, cbor2.CBORTag) and item.tag == _BASE64_TAG:
+            return b64encode(item.value).decode()
+        if item is None or isinstance(item, str | int | float):
+            return item
+        raise TypeError(type(item).__name__)
+
+    try:
+        found = as_json(cbor2.loads(value[len(CBOR) :]))
+    except (cbor2.CBORError, ValueError, TypeError, RecursionError) as error:
+        raise ObjectError("the object's CBOR is damaged") from error
+    if not isinstance(found, dict):
+        raise ObjectError("the value is CBOR, but not an object")
     return found
 
 

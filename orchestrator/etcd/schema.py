@@ -1,7 +1,7 @@
 """Whole Kubernetes objects, from the bytes that the API server stores, as its API shows them in JSON.
 
 Built-in kinds are Protocol Buffers, so their fields have numbers only. A table has the names:
-``python -m tools.schema`` makes it from Kubernetes' own sources. Custom resources are JSON already.
+``python -m tools.schema`` makes it from Kubernetes' own sources. Custom resources are JSON or CBOR.
 
 A line of the table is `NUMBER NAME FLAGS TYPE`. Flags: ``o`` omitted if empty, ``z`` omitted if zero, ``p`` a pointer,
 so absent and zero differ. NAME `-`: JSON merges the fields of this struct into the one above.
@@ -20,7 +20,7 @@ from datetime import UTC, datetime, timedelta
 from typing import Any, NamedTuple
 
 from orchestrator.etcd import wire
-from orchestrator.etcd.objects import PREFIX, ObjectError, encryption_of
+from orchestrator.etcd.objects import CBOR, PREFIX, ObjectError, encryption_of, read_cbor
 
 Json = Any
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
@@ -63,7 +63,7 @@ class Schema:
         if encryption := encryption_of(value):
             raise ObjectError(f"the object is encrypted at rest: {' '.join(encryption).strip()}")
         if not value.startswith(PREFIX):
-            found = _json(value)
+            found = read_cbor(value) if value.startswith(CBOR) else _json(value)
             if not isinstance(found, dict) or not isinstance(found.get("metadata") or {}, dict):
                 raise ObjectError("the value is not an object of Kubernetes")
             return Decoded(found)

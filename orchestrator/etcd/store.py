@@ -13,11 +13,23 @@ from orchestrator.etcd.registry import Folders, ObjectKey, read_key
 
 
 class Stored(NamedTuple):
-    """An object as etcd has it: its key, its value, and the revision that wrote it."""
+    """An object as etcd has it: its key, its value, the revision that wrote it, and the key's own bytes."""
 
     key: ObjectKey
     value: bytes
     revision: int
+    etcd_key: bytes = b""
+
+
+class Query(NamedTuple):
+    """Which objects are meant. An empty part matches all."""
+
+    resource: str = ""
+    namespace: str = ""
+    name: str = ""
+
+    def matches(self, key: ObjectKey) -> bool:
+        return all(wanted in ("", found) for wanted, found in zip(self, key, strict=True))
 
 
 class Store:
@@ -36,32 +48,32 @@ class Store:
         """Pass every live key to the consumer. Raises ``CorruptError``."""
         offer(self._keys, consumer)
 
-    def find(self, resource: str = "", namespace: str = "", name: str = "") -> Iterator[Stored]:
-        """Yield the objects that match, in the order of their revisions; empty matches all. Raises ``CorruptError``."""
-        folders = {
-            folder
+    def find(self, *queries: Query) -> Iterator[Stored]:
+        """Yield the objects that match any query, in the order of their revisions. Raises ``CorruptError``."""
+        names = {
+            folder: {it.name.encode() for it in queries if it._replace(name="").matches(place)}
             for folder, place in self._places.items()
-            if resource in ("", place.resource) and namespace in ("", place.namespace)
         }
-        chosen = _Chosen(folders, name.encode())
+        chosen = _Chosen(names)
         self.read(chosen)
         for user_key, value, revision in chosen.found:
-            yield Stored(read_key(self.prefix, user_key), value, revision)
+            yield Stored(read_key(self.prefix, user_key), value, revision, user_key)
 
 
-def checksum(pair: memoryview) -> int:
-    """Return a number for the value of a live key; never 0, which a ``KeyIndex`` takes for an absent key."""
-    return 1 << 32 | crc32c(value_of(pair))
+def checksum(value: bytes) -> int:
+    """Return a number for a value; never 0, which a ``KeyIndex`` takes for an absent key."""
+    return 1 << 32 | crc32c(value)
 
 
 class _Chosen:
-    """Copies the values of the keys in these folders, or of one name in each of them."""
+    """Copies the values of the keys with these names in each folder. The empty name stands for all."""
 
-    def __init__(self, folders: set[bytes], name: bytes) -> None:
-        self._folders, self._name = folders, name
+    def __init__(self, names: Mapping[bytes, set[bytes]]) -> None:
+        self._names = names
         self.found: list[tuple[bytes, bytes, int]] = []
 
     def add(self, user_key: bytes, pair: memoryview, revision: int) -> None:
         folder, _, name = user_key.rpartition(b"/")
-        if folder in self._folders and self._name in (b"", name):
+        names = self._names[folder]
+        if b"" in names or name in names:
             self.found.append((user_key, value_of(pair), revision))

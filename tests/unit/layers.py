@@ -16,7 +16,7 @@ ORDER = (
     ("core.inventory", "core.transfer"),
     ("core.model",),
     ("core.hosts", "core.runs", "core.scripts"),
-    ("core.cost", "core.proof", "core.snapshots"),
+    ("core.cost", "core.objects", "core.proof", "core.snapshots"),
     ("core.checks", "core.report"),
     ("core.plans",),
     ("distros", "ports"),

@@ -32,7 +32,7 @@ EFFECTS = {
 OUTER = {
     "errors": set(),
     "formats": {"pydantic", "pydantic_core"},
-    "etcd": {"pydantic", "pydantic_core", "crc32c"},
+    "etcd": {"pydantic", "pydantic_core", "crc32c", "cbor2"},
     "core": {"pydantic", "pydantic_core", "jinja2"},
     "distros": {"yaml"},
     "ports": set(),
@@ -47,6 +47,8 @@ OUTER = {
         "obstore",
         "pydantic",
         "pyrage",
+        "cryptography",
+        "nacl",
         "rich",
         "tenacity",
         "yaml",

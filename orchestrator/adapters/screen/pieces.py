@@ -51,8 +51,8 @@ def print_lines(console: Console, lines: Iterable[str]) -> None:
 
 def print_indented(console: Console, lines: Iterable[str]) -> None:
     """Print lines whose blanks mean something. Only their author can say where a line ends."""
-    for line in lines:
-        console.print(Text(harmless(line)), soft_wrap=True)
+    console.file.writelines(f"{harmless(line)}\n" for line in lines)  # rich would take a minute for a large diff
+    console.file.flush()
 
 
 def print_next(console: Console, command: str) -> None:

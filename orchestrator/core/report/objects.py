@@ -9,8 +9,8 @@ from typing import Literal
 
 from orchestrator.core.model.cost import Change, ResourceCost
 from orchestrator.core.model.document import Document
+from orchestrator.core.objects.differences import FieldChange
 from orchestrator.core.report.cost import MARKS
-from orchestrator.core.snapshots.differences import FieldChange
 from orchestrator.core.text import harmless, printable
 from orchestrator.etcd.frozen import Frozen
 from orchestrator.etcd.objects import encryption_of

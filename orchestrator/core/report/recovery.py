@@ -7,16 +7,16 @@ from itertools import groupby
 from typing import Literal
 
 from orchestrator.core.model.document import Document
-from orchestrator.core.snapshots.recovery import Fate, Item, Recovery
+from orchestrator.core.objects.names import kubectl_name, kubectl_resource
+from orchestrator.core.objects.recovery import NAMESPACES, Fate, Item, Outcome, Recovery
 from orchestrator.core.text import count, few
-from orchestrator.etcd.api_groups import served_as
 from orchestrator.etcd.frozen import Frozen
 from orchestrator.etcd.registry import ObjectKey
 
 
 class RecoveredObject(Frozen):
     """An object and its fate. ``refused`` is why the API server would refuse it, ``failed`` why it did. It is written
-    without its ``unknown_fields``."""
+    without its ``unknown_fields``, and its ``changed_fields`` differ from the snapshot's."""
 
     resource: str
     namespace: str
@@ -26,46 +26,83 @@ class RecoveredObject(Frozen):
     refused: str
     failed: str
     unknown_fields: tuple[str, ...]
+    changed_fields: tuple[str, ...]
+
+
+class MissingObject(Frozen):
+    """A cluster-wide object that is in the snapshot, not in the cluster, and ``needed_by`` a chosen object."""
+
+    resource: str
+    name: str
+    needed_by: str
 
 
 class RecoveryDocument(Document):
-    """A recovery of objects. ``written`` is null for a plan."""
+    """A recovery of objects. ``written`` is null for a plan. ``cluster_check`` is empty if the snapshot is known to be
+    of this cluster."""
 
     kind: Literal["recovery"] = "recovery"
     snapshot: str
     cluster: str
     written: int | None
     objects: tuple[RecoveredObject, ...]
+    cluster_check: str
+    missing: tuple[MissingObject, ...]
 
 
 _FATES = {
     Fate.CREATE: ("create", "{}, in this order"),
-    Fate.RECONNECT: ("reconnect", "{}: existing volumes, for their new claims"),
+    Fate.RECONNECT: ("reconnect", "{}: existing ones, to their claims or owners"),
     Fate.REPLACE: ("replace", "{}, different in the cluster and maybe newer"),
     Fate.DIFFERS: ("left alone", "{}, different in the cluster and maybe newer (see --replace)"),
     Fate.SAME: ("the same", "{}"),
     Fate.IN_THE_WAY: ("in the way", "{}, not recovered"),
     Fate.UNREADABLE: ("unreadable", "{}, not recovered"),
     Fate.ENDED: ("left out", "{}, finished: would run again"),
-    Fate.MADE_AGAIN: ("left out", "{}, made again by the cluster"),
+    Fate.EXCLUDED: ("left out", "{}, of kinds that are recovered only by name"),
+    Fate.MADE_AGAIN: ("left out", "{}, recreated by the cluster"),
 }
-_SHORT = (Fate.SAME, Fate.MADE_AGAIN)
-"""Fates of which the number is enough."""
 
 
 def recovery_lines(snapshot: str, cluster: str, made: Recovery) -> Iterator[tuple[str, str]]:
     """The plan: what happens to which objects."""
     yield "from", snapshot
     yield "into", cluster
+    if made.cluster_check:
+        yield "", made.cluster_check
     for fate, (label, words) in _FATES.items():
         items = [it for it in made.items if it.fate is fate]
         if items:
             yield label, words.format(count(len(items), "object"))
-            yield from (("", line) for line in ([] if fate in _SHORT else _names(items)))
+            yield from (("", line) for line in _names([it for it in items if it.why or fate is not Fate.SAME]))
+    yield from _changes([it for it in made.items if it.fate is Fate.CREATE])
+    if made.missing:
+        yield "missing", f"{count(len(made.missing), 'cluster-wide object')}, not recovered by this command"
+        needed = {key: f"for {kubectl_name(user)}" for key, user in made.missing.items()}
+        yield from (("", line) for line in few(tuple(_reasons(needed))))
     yield from _incomplete(made.unknown)
     if made.refused:
         yield "refused", f"the API server would refuse {count(len(made.refused), 'object')}"
         yield from (("", line) for line in few(tuple(_reasons(made.refused))))
+
+
+def _changes(created: Sequence[Item]) -> Iterator[tuple[str, str]]:
+    """How created objects differ from their originals, by resource."""
+    if created:
+        yield "changes", "created objects get a new UID, creation time and status"
+    for resource, group in groupby(created, key=lambda it: kubectl_resource(it.key)):
+        if paths := sorted({path for it in group for path in it.changed}):
+            yield "", f"{resource}: {', '.join(paths)}"
+
+
+def following_words(made: Recovery) -> Iterator[tuple[str, tuple[str, ...]]]:
+    """Yield what else the operator may want to recover, and the arguments of the command that does it."""
+    if made.missing:
+        yield "what is missing", tuple(f"{key.resource}/{key.name}" for key in made.missing)
+    for resource in made.instances:
+        yield f"the objects of {resource}", (resource,)
+    if all(it.key.resource == NAMESPACES for it in made.items):
+        yield "what is in the namespace", tuple(word for it in made.items for word in ("-n", it.key.name))
 
 
 def _incomplete(unknown: Mapping[ObjectKey, tuple[str, ...]]) -> Iterator[tuple[str, str]]:
@@ -77,46 +114,52 @@ def _incomplete(unknown: Mapping[ObjectKey, tuple[str, ...]]) -> Iterator[tuple[
 
 def _names(items: Sequence[Item]) -> Iterator[str]:
     """A line for each resource, and one for each object with more to say."""
-    for resource, group in groupby(items, key=lambda it: _kubectl_name(it.key)):
+    for resource, group in groupby(items, key=lambda it: kubectl_resource(it.key)):
         found = tuple(group)
         if plain := [it.key.full_name for it in found if not it.why]:
             yield f"{resource} {', '.join(few(plain))}"
         yield from few([f"{resource} {it.key.full_name}: {it.why}" for it in found if it.why])
 
 
-def _kubectl_name(key: ObjectKey) -> str:
-    """The resource as kubectl names it."""
-    return key.resource if "." in key.resource else served_as(key.resource).rpartition("/")[2] or key.resource
-
-
 def _reasons(why: Mapping[ObjectKey, str]) -> Iterator[str]:
-    yield from (f"{_kubectl_name(key)} {key.full_name}: {reason}" for key, reason in why.items())
+    yield from (f"{kubectl_name(key)}: {reason}" for key, reason in why.items())
 
 
-def result_lines(made: Recovery, failed: Mapping[ObjectKey, str]) -> Iterator[tuple[str, str]]:
+def result_lines(made: Recovery, outcome: Outcome) -> Iterator[tuple[str, str]]:
     """How it ended."""
+    failed = outcome.failed
     done = len(made.written) - len(failed)
     yield "recovered", f"{done:,} of {count(len(made.written), 'object')}"
     yield from _incomplete({key: paths for key, paths in made.unknown.items() if key not in failed})
+    yield from (("changed", line) for line in few(tuple(_reasons(outcome.remarks))))
     yield from (("failed", line) for line in few(tuple(_reasons(failed))))
 
 
-def recovery_json(
-    snapshot: str, cluster: str, made: Recovery, failed: Mapping[ObjectKey, str] | None = None
-) -> RecoveryDocument:
-    """Every object with its fate; a plan has no ``failed``."""
+def recovery_json(snapshot: str, cluster: str, made: Recovery, outcome: Outcome | None = None) -> RecoveryDocument:
+    """Every object with its fate; a plan has no ``outcome``."""
+    result = outcome or Outcome({})
     rows = (
         RecoveredObject(
             resource=it.key.resource,
             namespace=it.key.namespace,
             name=it.key.name,
             fate=it.fate,
-            why=it.why,
+            why=result.remarks.get(it.key, it.why),
             refused=made.refused.get(it.key, ""),
-            failed=(failed or {}).get(it.key, ""),
+            failed=result.failed.get(it.key, ""),
             unknown_fields=made.unknown.get(it.key, ()),
+            changed_fields=it.changed,
         )
         for it in made.items
     )
-    written = None if failed is None else len(made.written) - len(failed)
-    return RecoveryDocument(snapshot=snapshot, cluster=cluster, written=written, objects=tuple(rows))
+    return RecoveryDocument(
+        snapshot=snapshot,
+        cluster=cluster,
+        written=None if outcome is None else len(made.written) - len(outcome.failed),
+        objects=tuple(rows),
+        cluster_check=made.cluster_check,
+        missing=tuple(
+            MissingObject(resource=key.resource, name=key.name, needed_by=kubectl_name(user))
+            for key, user in made.missing.items()
+        ),
+    )

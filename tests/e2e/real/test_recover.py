@@ -4,24 +4,34 @@ from __future__ import annotations
 
 import json
 import os
+import re
+import shlex
+import ssl
+import subprocess
 import tempfile
+from base64 import b64encode
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any
 
 import pytest
 
-from orchestrator.core.snapshots.differences import differences
+from orchestrator.core.objects.differences import differences
+from orchestrator.etcd.objects import CBOR
 from tests.e2e.lab.laptop import Ended, Laptop
 from tests.e2e.real.build import Versions, build_kubernetes
-from tests.e2e.real.loopback import NAME, ControlPlane
+from tests.e2e.real.loopback import MANIFESTS, NAME, ControlPlane
 from tests.integration.ssh.sshd import Sshd, login_name
+from tests.support.ports import free_ports
+from tests.support.watching import started, wait_until
 
 LEAST_KINDS = 30
+WORKFLOW = "flows.example.org/v1/Workflow"
 PASSWORD = "do-not-print-me"
-_OWN_METADATA = ("uid", "resourceVersion", "creationTimestamp", "generation", "managedFields", "ownerReferences")
+_OWN_METADATA = ("uid", "resourceVersion", "creationTimestamp", "generation", "managedFields")
 _ASSIGNED = {
-    "Service": {"spec.clusterIP", "spec.clusterIPs"},
     "PersistentVolume": {"spec.claimRef.resourceVersion", "spec.claimRef.uid"},
     "Secret": {"data.token", "metadata.annotations.kubernetes.io/service-account.uid"},
     "Job": {
@@ -35,25 +45,70 @@ _ASSIGNED = {
 """What a cluster writes into an object itself, and may write otherwise the next time."""
 
 
+KEY = "MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5MDE="
+_ENCRYPTION = f"""
+apiVersion: apiserver.config.k8s.io/v1
+kind: EncryptionConfiguration
+resources:
+- {{resources: [secrets], providers: [aescbc: {{keys: [{{name: one, secret: {KEY}}}]}}]}}
+- {{resources: [configmaps, namespaces], providers: [secretbox: {{keys: [{{name: two, secret: {KEY}}}]}}]}}
+- {{resources: [widgets.example.com], providers: [aesgcm: {{keys: [{{name: three, secret: {KEY}}}]}}]}}
+"""
+
+
+def create(plane: ControlPlane, kind: str, name: str, owner: Any = None, namespace: str = "shop", **parts: Any) -> Any:
+    """Create an object, controlled by ``owner``, and return it."""
+    metadata: dict[str, Any] = {"name": name, "namespace": namespace}
+    if owner:
+        reference = {"apiVersion": owner["apiVersion"], "kind": owner["kind"], "controller": True}
+        metadata["ownerReferences"] = [reference | {part: owner["metadata"][part] for part in ("name", "uid")}]
+    version, _, kind = kind.rpartition("/")
+    value = {"apiVersion": version or "v1", "kind": kind, "metadata": metadata, **parts}
+    return json.loads(plane.kubectl("create", "--filename=-", "--output=json", stdin=json.dumps(value)))
+
+
+def get(plane: ControlPlane, what: str, namespace: str = "shop") -> Any:
+    found = plane.kubectl("get", what, f"--namespace={namespace}", "--output=json", "--ignore-not-found")
+    return json.loads(found) if found else None
+
+
+def _run_operator(plane: ControlPlane) -> None:
+    """Create the owner chain that an operator would: database -> instance -> its Secret and its settings."""
+    plane.kubectl("apply", f"--filename={MANIFESTS}/operator.yml")
+    plane.kubectl("wait", "--for=condition=Established", "crd", "--all")
+    database = create(plane, WORKFLOW, "database", spec={"ratio": 0.5, "text": "é"}, status={"phase": "Running"})
+    instance = create(plane, "example.com/v1/Widget", "instance", database, spec={"size": 1})
+    create(plane, "Secret", "sealed", instance, stringData={"password": PASSWORD})
+    create(plane, "ConfigMap", "settings", instance)
+    create(plane, "ServiceAccount", "builder", secrets=[{"name": "sealed"}])
+
+
 @pytest.fixture(scope="module")
 def plane(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ControlPlane]:
-    """A cluster with the namespace `shop`, and a snapshot of it."""
-    with ControlPlane(tmp_path_factory.mktemp("plane"), build_kubernetes(Versions())) as plane:
+    """A cluster with the namespace `shop`, and a snapshot of it. It uses each kind of key, and stores CBOR."""
+    folder = tmp_path_factory.mktemp("plane")
+    (folder / "encryption.yml").write_text(_ENCRYPTION)
+    options = (f"--encryption-provider-config={folder}/encryption.yml", "--feature-gates=CBORServingAndStorage=true")
+    with ControlPlane(folder, build_kubernetes(Versions()), *options) as plane:
         plane.open_shop()
+        _run_operator(plane)
         plane.snapshot(plane.folder / "snapshot.db")
         yield plane
 
 
-def recover(plane: ControlPlane, *words: str) -> Ended:
-    options = ("--kubeconfig", str(plane.kubeconfig), "--snapshot", str(plane.folder / "snapshot.db"))
-    return orchestrator(plane, "recover", *options, *words)
+def recover(plane: ControlPlane, *words: str, snapshot: str = "snapshot.db", kubeconfig: Path | None = None) -> Ended:
+    options = ("--kubeconfig", str(kubeconfig or plane.kubeconfig), "--snapshot", str(plane.folder / snapshot))
+    return orchestrator(plane, "recover", *options, f"--encryption-config={plane.folder}/encryption.yml", *words)
 
 
-def orchestrator(plane: ControlPlane, *words: str) -> Ended:
-    """Run the program, with kubectl on its PATH."""
+def orchestrator(plane: ControlPlane, *words: str | Path) -> Ended:
+    """Run the program with kubectl on its PATH. No key and no password may be in what it prints or leaves."""
     path = {"PATH": f"{plane.programs['kubectl'].parent}:{os.environ['PATH']}"}
-    ended = Laptop(Path(tempfile.mkdtemp(dir=plane.folder)), None, path).run(*words)
-    assert PASSWORD not in ended.out + ended.err
+    home = Path(tempfile.mkdtemp(dir=plane.folder))
+    ended = Laptop(home, None, path).run(*words)
+    written = ended.err + "".join(it.read_text(errors="replace") for it in home.rglob("*") if it.is_file())
+    secrets = (KEY, PASSWORD, b64encode(PASSWORD.encode()).decode())
+    assert not [it for it in secrets if it in written or (it in ended.out and "--show-secrets" not in words)]
     return ended
 
 
@@ -78,6 +133,7 @@ def _is_assigned(kind: str, path: str) -> bool:
 
 def _own(value: dict[str, Any]) -> dict[str, Any]:
     metadata = {name: it for name, it in value["metadata"].items() if name not in _OWN_METADATA}
+    metadata["ownerReferences"] = [{**it, "uid": None} for it in metadata.get("ownerReferences", ())]
     return {**value, "metadata": metadata, "status": None}
 
 
@@ -102,6 +158,13 @@ def test_a_deleted_namespace_comes_back(plane: ControlPlane) -> None:
     found = changes(before, plane.objects())
     assert {key: it for key, it in found.items() if not _are_made_again(key)} == {}
     assert "Pod/shop/alone" not in found
+    for dependent, owner in (("secret/sealed", "widget/instance"), ("widget/instance", "workflow/database")):
+        assert get(plane, dependent)["metadata"]["ownerReferences"][0]["uid"] == get(plane, owner)["metadata"]["uid"]
+    assert get(plane, "workflow/database")["status"] == {"phase": "Running"}
+    assert re.search(r"pods: .*spec.volumes", ended.err), "the plan lists the fields that change"
+    assert re.search(r"left out .*recreated by the cluster\n(.*\n)*? +replicasets shop/web-", ended.err)
+    changed = "{apiVersion: v1, kind: ConfigMap, metadata: {name: prices, namespace: shop}, data: {tea: '4'}}"
+    plane.kubectl("apply", "--server-side", "--dry-run=server", "--filename=-", stdin=changed)  # without a conflict
 
     again = json.loads(recover(plane, "-n", "shop", "--confirm", NAME, "--json").out)
     assert {it["fate"] for it in again["objects"]} == {"same", "made again"}
@@ -131,7 +194,9 @@ def test_newer_objects_stay_unless_they_are_to_be_replaced(plane: ControlPlane) 
     plane.kubectl("delete", "secret/login", "service/web", "--namespace=shop")
     before = plane.objects()
     files = (str(plane.folder / "snapshot.db"), str(plane.snapshot(plane.folder / "now.db")))
-    shown = orchestrator(plane, "snapshot", "diff", *files, "--values").out
+    shown = orchestrator(
+        plane, "snapshot", "diff", *files, "--values", f"--encryption-config={plane.folder}/encryption.yml"
+    ).out
     assert '~ configmaps shop/prices\n    data.tea: "3" -> "9"\n' in shown
 
     ended = recover(plane, "-n", "shop", "-l", "app=web", "--confirm", NAME)
@@ -144,16 +209,180 @@ def test_newer_objects_stay_unless_they_are_to_be_replaced(plane: ControlPlane) 
     assert plane.objects()["ConfigMap/shop/prices"]["data"]["tea"] == "3"
 
 
-def test_what_the_api_server_refuses_is_said_before_and_after(plane: ControlPlane) -> None:
+def test_a_service_gets_a_new_port_only_if_its_own_is_taken(plane: ControlPlane) -> None:
+    address = get(plane, "service/web")["spec"]["clusterIP"]
     plane.kubectl("delete", "service/web", "--namespace=shop")
     plane.kubectl("create", "service", "nodeport", "thief", "--tcp=80", "--node-port=30080")
-    ended = recover(plane, "svc/web", "-n", "shop", "--confirm", NAME)
-    assert ended.code == 3, ended
-    assert "the API server would refuse 1 object" in ended.err
-    assert "provided port is already allocated" in ended.error
+    ended = recover(plane, "svc", "web", "-n", "shop", "--confirm", NAME)
+    assert (ended.code, "node port 30080 is taken by default/thief" in ended.err) == (0, True), ended
+    assert get(plane, "service/web")["spec"]["clusterIP"] == address
 
+    plane.kubectl("delete", "service/web", "--namespace=shop")
+    plane.kubectl("delete", "service/thief")
+    plane.kubectl("create", "service", "clusterip", "thief", "--tcp=80", f"--clusterip={address}")
+    ended = recover(plane, "svc/web", "-n", "shop", "--confirm", NAME)
+    assert (ended.code, f"address {address} is taken by default/thief" in ended.err) == (0, True), ended
+    assert get(plane, "service/web")["spec"]["ports"][0]["nodePort"] == 30080
+
+    plane.kubectl("delete", "service/web", "--namespace=shop")
     plane.kubectl("delete", "service/thief")
     assert recover(plane, "svc/web", "-n", "shop", "--confirm", NAME).code == 0
+
+
+def test_what_the_api_server_refuses_is_said_before_and_after(plane: ControlPlane) -> None:
+    plane.kubectl("delete", "configmap/settings", "--namespace=shop")
+    create(plane, "ResourceQuota", "none", spec={"hard": {"configmaps": "0"}})
+    plane.kubectl("wait", "--for=jsonpath={.status.hard.configmaps}=0", "quota/none", "--namespace=shop")
+    ended = recover(plane, "cm/settings", "-n", "shop", "--confirm", NAME)
+    assert ended.code == 3, ended
+    assert "the API server would refuse 1 object" in ended.err
+    assert "exceeded quota" in ended.error
+
+    plane.kubectl("delete", "quota/none", "--namespace=shop")
+    assert recover(plane, "cm/settings", "-n", "shop", "--confirm", NAME).code == 0
+    owner = get(plane, "widget/instance")["metadata"]["uid"]
+    assert get(plane, "cm/settings")["metadata"]["ownerReferences"][0]["uid"] == owner
+
+
+def test_encrypted_objects_are_read_with_their_keys(plane: ControlPlane) -> None:
+    words = ("snapshot", "get", str(plane.folder / "snapshot.db"), "-n", "shop", "-o", "json", "--show-secrets")
+    ended = orchestrator(plane, *words, "secret/sealed")
+    assert (ended.code, "aescbc one: pass the masters' configuration" in ended.error) == (3, True), ended
+    for what, part in (
+        ("secret/sealed", "data"),
+        ("cm/prices", "data"),
+        ("widget/left", "spec"),
+        ("wf/database", "spec"),
+    ):
+        ended = orchestrator(plane, *words, what, f"--encryption-config={plane.folder}/encryption.yml")
+        assert json.loads(ended.out)[part] == get(plane, what)[part]
+    assert CBOR + b"\xa5" in (plane.folder / "snapshot.db").read_bytes(), "the workflow is stored as CBOR"
+
+
+def test_a_server_address_with_a_path_is_followed(plane: ControlPlane, tmp_path: Path) -> None:
+    """`kubectl proxy` stands in for Rancher, which serves each cluster below a path."""
+    plane.kubectl("delete", "configmap/prices", "--namespace=shop")
+    (port,), path = free_ports(1), "/k8s/clusters/c-1"
+    cluster = {"name": "downstream", "cluster": {"server": f"http://127.0.0.1:{port}{path}"}}
+    context = {"name": "a", "context": {"cluster": "downstream"}}
+    (tmp_path / "config").write_text(json.dumps({"clusters": [cluster], "contexts": [context], "current-context": "a"}))
+    proxy = [plane.programs["kubectl"], f"--kubeconfig={plane.kubeconfig}", "proxy", f"--port={port}"]
+    with started([*proxy, f"--api-prefix={path}/"], stdout=subprocess.PIPE) as process:
+        process.stdout.readline()
+        ended = recover(plane, "cm/prices", "-n", "shop", "--confirm", "downstream", kubeconfig=tmp_path / "config")
+        process.terminate()
+    assert (ended.code, "not checked" in ended.err) == (0, False), ended
+    assert get(plane, "cm/prices")
+
+
+def test_a_snapshot_of_another_cluster_needs_an_override(plane: ControlPlane, tmp_path: Path) -> None:
+    with ControlPlane(tmp_path, plane.programs, "--service-cluster-ip-range=10.200.0.0/16") as other:
+        words = ("svc/web", "-n", "shop", "--confirm", NAME)
+        ended = recover(plane, *words, kubeconfig=other.kubeconfig)
+        assert (ended.code, "the snapshot is of another cluster" in ended.error) == (3, True), ended
+        assert not get(other, "namespace/shop")
+        ended = recover(plane, *words, "--override", "other-cluster", kubeconfig=other.kubeconfig)
+        assert (ended.code, "out of range: it gets a new one" in ended.err) == (0, True), ended
+        assert get(other, "service/web")["spec"]["clusterIP"].startswith("10.200.")
+
+
+def test_finished_work_comes_back_only_by_name(plane: ControlPlane) -> None:
+    for namespace in ("one", "two"):
+        plane.kubectl("create", "namespace", namespace)
+        create(plane, "ConfigMap", "kept", namespace=namespace)
+    create(plane, WORKFLOW, "done", namespace="one", status={"phase": "Succeeded"})
+    plane.snapshot(plane.folder / "work.db")
+    plane.kubectl("delete", "cm/kept", "workflow/done", "--namespace=one")
+    plane.kubectl("delete", "cm/kept", "--namespace=two")
+
+    ended = recover(plane, "-n", "one", "-n", "two", "--confirm", NAME, snapshot="work.db")
+    assert (ended.code, "workflows.flows.example.org one/done" in ended.err) == (0, True), ended
+    assert [bool(get(plane, *it)) for it in (("cm/kept", "one"), ("cm/kept", "two"), ("wf/done", "one"))] == [1, 1, 0]
+    assert recover(plane, "wf/done", "-n", "one", "--confirm", NAME, snapshot="work.db").code == 0
+    assert get(plane, "wf/done", "one")
+    hint = recover(plane, "crd/workflows.flows.example.org", "--dry-run", snapshot="work.db").out
+    assert "orchestrator recover workflows.flows.example.org --kubeconfig" in hint
+
+
+def test_a_snapshot_taken_during_the_deletion_is_refused(plane: ControlPlane) -> None:
+    plane.kubectl("create", "namespace", "going")
+    create(plane, "ConfigMap", "slow", namespace="going")
+    finalizers = ("patch", "cm/slow", "--namespace=going", "--type=merge", "--patch")
+    plane.kubectl(*finalizers, '{"metadata":{"finalizers":["example.com/wait"]}}')
+    plane.kubectl("delete", "namespace", "going", "--wait=false")
+    plane.snapshot(plane.folder / "late.db")
+    plane.kubectl(*finalizers, '{"metadata":{"finalizers":null}}')
+    plane.kubectl("wait", "--for=delete", "namespace/going", "--timeout=120s")
+    for words in (("-n", "going"), ("cm/slow",)):
+        ended = recover(plane, *words, "--confirm", NAME, snapshot="late.db")
+        assert (ended.code, "use an earlier backup, from before 2" in ended.error) == (3, True), ended
+    ended = recover(plane, "-n", "going", "--confirm", NAME, "--override", "being-deleted", snapshot="late.db")
+    assert (ended.code, bool(get(plane, "cm/slow", "going"))) == (0, True), ended
+
+
+def test_missing_cluster_wide_objects_are_named_with_their_command(plane: ControlPlane) -> None:
+    plane.kubectl("apply", f"--filename={MANIFESTS}/needy.yml")
+    plane.kubectl("wait", "--for=jsonpath={.status.phase}=Bound", "pvc/copy", "--namespace=needy", "--timeout=90s")
+    plane.snapshot(plane.folder / "needy.db")
+    plane.kubectl("delete", f"--filename={MANIFESTS}/needy.yml", "--timeout=120s")
+
+    ended = recover(plane, "-n", "needy", "--empty-volumes", "--confirm", NAME, snapshot="needy.db")
+    assert (ended.code, "cannot work yet" in ended.error) == (2, True), ended
+    assert not {"dataSource", "dataSourceRef", "volumeName"} & get(plane, "pvc/copy", "needy")["spec"].keys()
+    command = re.search(r"^next: orchestrator (.*)", ended.err, re.MULTILINE)[1]
+    assert orchestrator(plane, *shlex.split(command), "--confirm", NAME).code == 0
+    plane.kubectl("get", "priorityclass/needy", "storageclass/needy", "clusterrole/needy", "clusterrolebinding/needy")
+    assert recover(plane, "-n", "needy", "--confirm", NAME, snapshot="needy.db").code == 0
+
+
+class _Allowing(BaseHTTPRequestHandler):
+    def do_POST(self) -> None:
+        review = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
+        body = json.dumps({**review, "request": None, "response": {"uid": review["request"]["uid"], "allowed": True}})
+        self.send_response(200)
+        self.send_header("Content-Type", "application/json")
+        self.end_headers()
+        self.wfile.write(body.encode())
+
+
+def test_an_object_waits_for_its_webhook(plane: ControlPlane) -> None:
+    """A loopback server stands in for the webhook's pod: it starts when its Deployment has been recovered."""
+    plane.kubectl("create", "namespace", "hooked")
+    plane.kubectl("create", "deployment", "hook", "--image=none", "--namespace=hooked")
+    create(plane, "ConfigMap", "checked", namespace="hooked")
+    plane.snapshot(plane.folder / "hooked.db")
+    plane.kubectl("delete", "deployment/hook", "cm/checked", "--namespace=hooked")
+    (port,), pki = free_ports(1), plane.folder / "pki"
+    webhook = {
+        "name": "check.example.com",
+        "clientConfig": {
+            "url": f"https://127.0.0.1:{port}",
+            "caBundle": b64encode((pki / "ca.crt").read_bytes()).decode(),
+        },
+        "rules": [{"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["configmaps"]}],
+        "namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": "hooked"}},
+        "admissionReviewVersions": ["v1"],
+        "sideEffects": "None",
+    }
+    create(plane, "admissionregistration.k8s.io/v1/ValidatingWebhookConfiguration", "guard", webhooks=[webhook])
+    named = "the webhook check.example.com of validatingwebhookconfigurations/guard does not answer"
+    words = ("-n", "hooked", "--confirm", NAME)
+    wait_until(lambda: named in recover(plane, *words, "--dry-run", "--json", snapshot="hooked.db").out)
+
+    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    tls.load_cert_chain(pki / "server.crt", pki / "server.key")
+    with ThreadPoolExecutor() as threads:
+        running = threads.submit(recover, plane, *words, snapshot="hooked.db")
+        wait_until(lambda: get(plane, "deployment/hook", "hooked"))
+        with ThreadingHTTPServer(("127.0.0.1", port), _Allowing) as server:
+            server.socket = tls.wrap_socket(server.socket, server_side=True)
+            threads.submit(server.serve_forever)
+            try:
+                ended = running.result()
+            finally:
+                server.shutdown()
+    plane.kubectl("delete", "validatingwebhookconfiguration/guard")
+    assert (ended.code, bool(get(plane, "cm/checked", "hooked"))) == (0, True), ended
 
 
 def test_a_master_asks_its_own_api_server(plane: ControlPlane, tmp_path: Path) -> None:
@@ -164,11 +393,13 @@ def test_a_master_asks_its_own_api_server(plane: ControlPlane, tmp_path: Path) -
     try:
         inventory = _inventory(plane, server, tmp_path)
         words = ("recover", "-i", inventory, "--snapshot", plane.folder / "snapshot.db", "-n", "shop")
-        ended = Laptop(tmp_path / "laptop", None).run(*words, "--confirm", NAME)
+        ended = orchestrator(plane, *words, "--confirm", NAME)
+        shown = orchestrator(plane, "snapshot", "get", plane.folder / "snapshot.db", "cm/prices", "-i", inventory)
     finally:
         server.stop()
     assert ended.code == 0, ended
     assert "refused" not in ended.err
+    assert (shown.code, "tea:" in shown.out) == (0, True), shown
     plane.wait_for_shop()
     found = changes(before, plane.objects())
     of_definition = {"CustomResourceDefinition//widgets.example.com", "APIService//v1.example.com"}
@@ -177,9 +408,10 @@ def test_a_master_asks_its_own_api_server(plane: ControlPlane, tmp_path: Path) -
 
 
 def _inventory(plane: ControlPlane, server: Sshd, folder: Path) -> Path:
-    """This machine as a master of kubeadm: the manifest of its API server names the port."""
+    """This machine as a master of kubeadm: the manifest of its API server names the port and the keys."""
     (folder / "manifests").mkdir()
-    container = {"name": "kube-apiserver", "command": ["kube-apiserver", f"--secure-port={plane.port}"]}
+    keys = f"--encryption-provider-config={plane.folder}/encryption.yml"
+    container = {"name": "kube-apiserver", "command": ["kube-apiserver", f"--secure-port={plane.port}", keys]}
     metadata = {"name": "kube-apiserver", "namespace": "kube-system"}
     pod = {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": {"containers": [container]}}
     (folder / "manifests" / "kube-apiserver.yaml").write_text(json.dumps(pod))

@@ -10,9 +10,9 @@ from typing import cast
 import pytest
 
 from orchestrator.adapters.clock import SystemClock
-from orchestrator.app.api_servers import HostApi
 from orchestrator.app.cluster import Cluster
 from orchestrator.app.host_plans import read_plans
+from orchestrator.app.recovery.api_servers import HostApi
 from orchestrator.core.hosts.api_calls import Door, Request
 from orchestrator.core.model.outcome import Command, Failure, Output
 from orchestrator.distros import DISTROS

@@ -19,6 +19,7 @@ from orchestrator.core.inventory.login import Login
 from orchestrator.core.model.cost import Changes, ResourceCost
 from orchestrator.core.model.finding import block
 from orchestrator.core.model.outcome import ActRecord, ActState
+from orchestrator.core.objects.recovery import Fate, Item, Recovery
 from orchestrator.core.proof.served import Served
 from orchestrator.core.report.fleet import ClusterResult, FleetDocument
 from orchestrator.core.report.found import found_json
@@ -47,7 +48,6 @@ from orchestrator.core.snapshots.backups import BackupFacts, kept
 from orchestrator.core.snapshots.consistency import SameContent
 from orchestrator.core.snapshots.host_changes import FileState
 from orchestrator.core.snapshots.inspection import Inspection, SnapshotDetails, verification_json
-from orchestrator.core.snapshots.recovery import Fate, Item, Recovery
 from orchestrator.core.snapshots.rehearsal import Rehearsal
 from orchestrator.core.snapshots.salvage import Candidate
 from orchestrator.core.snapshots.schedule_status import BackupStatus, VerificationStatus

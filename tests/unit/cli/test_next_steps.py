@@ -158,7 +158,9 @@ def test_a_command_in_a_sentence_exists() -> None:
     assert [words for words in named if not any(f"{words.strip()} ".startswith(f"{known} ") for known in KNOWN)] == []
 
 
-@pytest.mark.parametrize("line", ["orchestrator apply -i prod.yml", "orchestrator resume -i prod.yml (looks once more)"])
+@pytest.mark.parametrize(
+    "line", ["orchestrator apply -i prod.yml", "orchestrator resume -i prod.yml (looks once more)"]
+)
 def test_prose_is_not_typed(line: str) -> None:
     with pytest.raises(Exception, match=r"Missing|extra|unexpected|syntax|No such"):
         typed(line)

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from orchestrator.core.model.cost import Changes, ResourceCost
+from orchestrator.core.objects.differences import FieldChange
 from orchestrator.core.report.objects import ChangedObject, change_lines
-from orchestrator.core.snapshots.differences import FieldChange
 
 ROWS = (
     ResourceCost(

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from orchestrator.adapters.screen.pieces import print_pairs
+from orchestrator.core.objects.recovery import Fate, Item, Outcome, Recovery, in_order
 from orchestrator.core.report.recovery import recovery_json, recovery_lines, result_lines
-from orchestrator.core.snapshots.recovery import Fate, Item, Recovery, in_order
 from orchestrator.etcd.registry import ObjectKey
 from tests.support.screens import Printed, assert_golden
 
@@ -50,7 +50,9 @@ def test_a_plan_names_what_it_creates_in_order(printed: Printed) -> None:
 
 
 def test_an_object_with_more_to_say_has_a_line(printed: Printed) -> None:
-    text = printed(print_pairs, (*recovery_lines("a.db", "prod-1", LATE), *result_lines(LATE, LATE.refused)), width=200)
+    text = printed(
+        print_pairs, (*recovery_lines("a.db", "prod-1", LATE), *result_lines(LATE, Outcome(LATE.refused))), width=200
+    )
     assert "configmaps shop/flags: data.tea; written at 2026-11-22T09:00:00Z by kubectl-edit\n" in text
     assert "secrets shop/login: the object is encrypted at rest: aescbc key1\n" in text
     assert text.count("ingresses shop/web: exceeded?[31m quota\n") == 2
@@ -58,7 +60,7 @@ def test_an_object_with_more_to_say_has_a_line(printed: Printed) -> None:
 
 
 def test_json_has_every_object_and_no_value() -> None:
-    found = recovery_json("a.db", "prod-1", LATE, LATE.refused)
+    found = recovery_json("a.db", "prod-1", LATE, Outcome(LATE.refused))
     assert (found.kind, found.written, len(found.objects)) == ("recovery", 0, 3)
     first = found.objects[0]
     assert (first.resource, first.name, first.fate, first.refused) == ("ingress", "web", "create", first.failed)

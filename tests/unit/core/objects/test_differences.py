@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from orchestrator.core.snapshots.differences import HIDDEN, FieldChange, differences, written_differences
+from orchestrator.core.objects.differences import HIDDEN, FieldChange, differences, written_differences
 
 WORD = st.text("abc", min_size=1, max_size=3)
 JSON = st.recursive(

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from orchestrator.core.hosts.api_calls import Answer
-from orchestrator.core.snapshots.served_versions import definition_v1, in_served_version
+from orchestrator.core.objects.served_versions import definition_v1, in_served_version
 
 CLAIM = {"apiVersion": "resource.k8s.io/v1beta2", "kind": "ResourceClaim"}
 

@@ -1,4 +1,4 @@
-"""Which objects are meant, and what `kubectl apply` may get of them."""
+"""Which resource is meant, and what `kubectl apply` may get of them."""
 
 from __future__ import annotations
 
@@ -6,16 +6,8 @@ from typing import Any
 
 import pytest
 
-from orchestrator.core.snapshots.objects import (
-    MASKED,
-    are_written_for,
-    for_apply,
-    has_ended,
-    is_made_again,
-    masked,
-    resource_named,
-    services_with_selector,
-)
+from orchestrator.core.objects.authored import MASKED, changed_fields, for_apply, for_create, masked
+from orchestrator.core.objects.names import custom_resource_named, resource_named
 from orchestrator.errors import UsageError
 
 KNOWN = ("pods", "services", "ingress", "networkpolicies", "storageclasses", "widgets.example.com", "controllers")
@@ -72,53 +64,31 @@ def test_a_job_gets_a_new_selector() -> None:
     assert for_apply(made("Job", spec=spec))["spec"] == {"template": template}
 
 
-def test_the_cluster_makes_again_what_has_a_controller() -> None:
-    pod = made("Pod")
-    pod["metadata"]["ownerReferences"] = [{"kind": "ReplicaSet", "controller": True}]
-    assert is_made_again("pods", pod)
-    assert not is_made_again("pods", made("Pod"))
-    assert is_made_again("leases", made("Lease"))
-    assert not is_made_again("secrets", made("Secret", type="Opaque"))
+def test_an_account_keeps_the_secrets_that_people_gave_it() -> None:
+    account = made("ServiceAccount", secrets=[{"name": "web-token-x7k2p"}, {"name": "git"}])
+    assert for_apply(account)["secrets"] == [{"name": "git"}]
 
 
-def test_nobody_makes_passwords_and_disks_again() -> None:
-    """A database's operator would: but the new password would not fit the old disk."""
-    for resource, kind in (("secrets", "Secret"), ("persistentvolumeclaims", "PersistentVolumeClaim")):
-        value = made(kind)
-        value["metadata"]["ownerReferences"] = [{"apiVersion": "db.example.com/v1", "kind": "Db", "controller": True}]
-        assert not is_made_again(resource, value)
-        assert is_made_again("statefulsets", value)
-        value["metadata"]["ownerReferences"] = [{"apiVersion": "v1", "kind": "Pod", "controller": True}]
-        assert is_made_again(resource, value)
+def test_a_created_object_keeps_its_finalizers_and_lists_what_it_loses() -> None:
+    pod = made("Pod", spec={"nodeName": "w1", "containers": []}, status={"phase": "Running"})
+    pod["metadata"]["finalizers"] = ["example.com/cleanup"]
+    assert for_create(pod)["metadata"]["finalizers"] == ["example.com/cleanup"]
+    assert changed_fields(pod, for_create(pod)) == ("spec.nodeName",)
 
 
-def test_only_a_generated_token_is_made_again() -> None:
-    secret = made("Secret", type="kubernetes.io/service-account-token", data={"token": "x"})
-    secret["metadata"]["annotations"] = {"kubernetes.io/service-account.name": "web"}
-    assert not is_made_again("secrets", secret)
-    assert "data" not in for_apply(secret), "the cluster writes a new token"
-    secret["metadata"]["name"] = "web-token-x7k2p"
-    assert is_made_again("secrets", secret)
+def test_a_custom_resource_by_the_names_of_its_definition() -> None:
+    def definition(group: str) -> dict[str, Any]:
+        names = {"kind": "Octopus", "singular": "octopus", "shortNames": ["oct"]}
+        return {"metadata": {"name": f"octopi.{group}"}, "spec": {"group": group, "names": names}}
 
-
-def test_the_default_account_comes_back_with_what_it_was_given() -> None:
-    account = made("ServiceAccount", secrets=[{"name": "default-token-x7k2p"}])
-    account["metadata"]["name"] = "default"
-    assert is_made_again("serviceaccounts", account)
-    assert not is_made_again("serviceaccounts", account | {"imagePullSecrets": [{"name": "registry"}]})
-
-
-def test_endpoints_of_a_service_with_a_selector_are_made_again() -> None:
-    services = services_with_selector([made("Service", spec={"selector": {"app": "web"}})])
-    assert are_written_for(made("Endpoints"), services)
-    assert not are_written_for(made("Endpoints"), services_with_selector([made("Service", spec={})]))
-
-
-def test_what_has_run_to_its_end_has_ended() -> None:
-    assert has_ended(made("Job", status={"conditions": [{"type": "Complete", "status": "True"}]}))
-    assert not has_ended(made("Job", status={"active": 1}))
-    assert has_ended(made("Pod", status={"phase": "Succeeded"}))
-    assert not has_ended(made("Pod", status={"phase": "Running"}))
+    both = [definition("a.io"), definition("b.io")]
+    assert [custom_resource_named(it, both) for it in ("oct.a.io", "Octopus.b.io", "o")] == [
+        "octopi.a.io",
+        "octopi.b.io",
+        "",
+    ]
+    with pytest.raises(UsageError, match="name one of them"):
+        custom_resource_named("oct", both)
 
 
 def test_a_pod_gets_another_node_and_token() -> None:
@@ -159,15 +129,6 @@ def test_a_name_that_several_groups_have() -> None:
 def test_a_custom_kind_may_have_any_name(kind: str, spec: object) -> None:
     value = made(kind, apiVersion="example.com/v1", spec=spec, status="done")
     assert for_apply(value)["spec"] == spec
-    assert not (has_ended(value) or is_made_again(f"{kind.lower()}s.example.com", value))
-    assert not services_with_selector([value])
-
-
-@pytest.mark.parametrize(("version", "kind", "again"), [("apps/v1", "StatefulSet", False), ("v1", "Pod", True)])
-def test_a_stateful_set_would_make_an_empty_disk(version: str, kind: str, again: bool) -> None:
-    claim = made("PersistentVolumeClaim")
-    claim["metadata"]["ownerReferences"] = [{"apiVersion": version, "kind": kind, "controller": True}]
-    assert is_made_again("persistentvolumeclaims", claim) is again
 
 
 def test_the_pods_of_a_job_keep_their_annotations() -> None:

@@ -9,20 +9,15 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from orchestrator.core.hosts.api_calls import APPLY_PATCH, MERGE_PATCH, Answer
-from orchestrator.core.snapshots.objects import LAST_APPLIED, for_apply
-from orchestrator.core.snapshots.recovery import (
-    CLAIMS,
-    DEFINITIONS,
-    Fate,
-    Item,
-    decide,
-    in_order,
-    is_early,
-    parents,
-    reconnect,
-    refusal,
-    write,
-)
+from orchestrator.core.objects.addresses import holders, with_addresses, without_refused_address
+from orchestrator.core.objects.authored import LAST_APPLIED, for_apply
+from orchestrator.core.objects.blockers import check_cluster
+from orchestrator.core.objects.compare import decide
+from orchestrator.core.objects.owners import adopt, dependents_first, with_owners
+from orchestrator.core.objects.recovery import CLAIMS, DEFINITIONS, Fate, Item, in_order, parents
+from orchestrator.core.objects.requests import is_early, refusal, write
+from orchestrator.core.objects.volumes import reconnect
+from orchestrator.errors import RefusedError, UnreachableError
 from orchestrator.etcd.registry import ObjectKey
 
 DEPLOYMENT = ObjectKey("deployments", "shop", "web")
@@ -148,7 +143,7 @@ def test_a_volume_that_cannot_be_asked_for_is_not_gone(status: int) -> None:
 
 def test_a_volume_of_somebody_else_stays_there() -> None:
     (claim,) = reconnect(CLAIM, Answer(200, volume({**MINE, "name": "other"})), None, empty=True)
-    assert (claim.value, claim.why) == (CLAIM.value, "its volume pv-1 belongs to shop/other now")
+    assert (claim.value, claim.why, claim.is_waiting) == (CLAIM.value, "its volume pv-1 belongs to shop/other", True)
 
 
 def test_a_volume_that_is_gone_comes_back_if_its_disk_was_to_be_kept() -> None:
@@ -162,6 +157,75 @@ def test_a_claim_gets_an_empty_volume_only_with_a_word(stored: dict[str, Any] | 
     assert claim.value["spec"] == {"volumeName": "pv-1"}
     (claim,) = reconnect(CLAIM, GONE, stored, empty=True)
     assert claim.value["spec"] == {}
+
+
+# --- owners, addresses, the cluster -------------------------------------------------------------------------------
+
+
+def owned(*uids: str) -> dict[str, Any]:
+    value = made("Secret")
+    value["metadata"]["ownerReferences"] = [{"kind": "Sealed", "name": it, "uid": it} for it in uids]
+    return value
+
+
+def uids_of(item: Item) -> list[str]:
+    return [it["uid"] for it in item.value["metadata"].get("ownerReferences", ())]
+
+
+def test_no_reference_is_written_with_a_uid_that_the_cluster_lacks() -> None:
+    value = owned("lives", "recreated", "coming", "gone")
+    alive = {("shop", "lives"): "lives", ("shop", "recreated"): "other"}
+    item = with_owners(decide(DEPLOYMENT, value, GONE, replaces=False), value, GONE, alive, {"coming"})
+    assert (uids_of(item), item.why) == (
+        ["lives", "other"],
+        "without its owner Sealed gone, which is not in the cluster",
+    )
+    assert uids_of(adopt(item, {"coming": "new"})) == ["lives", "other", "new"]
+
+
+def test_an_orphan_of_an_interrupted_recovery_gets_its_owner() -> None:
+    answer, alive = live(made("Secret")), {("shop", "a"): "new-a"}
+    item = with_owners(Item(DEPLOYMENT, Fate.SAME), owned("a"), answer, alive, ())
+    assert (item.fate, uids_of(item), write(item).method) == (Fate.RECONNECT, ["new-a"], "PATCH")
+    adopted = live(owned("somebody"))
+    assert with_owners(Item(DEPLOYMENT, Fate.SAME), owned("a"), adopted, alive, ()).fate is Fate.SAME
+
+
+def test_dependents_come_before_their_owners_even_in_a_cycle() -> None:
+    chain = {"a": (), "b": ({"uid": "a"},), "c": ({"uid": "b"},), "x": ({"uid": "x"},)}
+    items = (Item(ObjectKey("w.io", "", uid), Fate.CREATE, uid=uid, later_owners=it) for uid, it in chain.items())
+    assert [it.uid for it in in_order(dependents_first(items))] == ["c", "b", "x", "a"]
+
+
+def test_a_service_loses_only_what_is_taken() -> None:
+    key = ObjectKey("services", "shop", "web")
+    spec = {
+        "clusterIP": "10.96.0.10",
+        "clusterIPs": ["10.96.0.10"],
+        "ports": [{"nodePort": 30080}, {"nodePort": 30081}],
+    }
+    value, thief = made("Service", spec=spec), made("Service", spec={"ports": [{"nodePort": 30081}]})
+    item = with_addresses(decide(key, value, GONE, replaces=False), value, GONE, holders([thief]))
+    assert item.value["spec"] == {**spec, "ports": [{"nodePort": 30080}, {}]}
+    assert item.why == "node port 30081 is taken by shop/web: it gets a new one"
+
+    refused = Answer(422, {"details": {"causes": [{"field": "spec.clusterIPs"}]}})
+    other = without_refused_address(item, refused)
+    assert other is not None
+    assert other.value["spec"] == {"ports": [{"nodePort": 30080}, {}]}
+    assert without_refused_address(other, refused) is None
+
+
+def test_a_cluster_is_the_same_another_or_not_checked() -> None:
+    answer = Answer(200, {"metadata": {"uid": "a"}})
+    assert check_cluster("a", answer, ()) == ""
+    assert check_cluster("b", answer, ("other-cluster",)).startswith("another cluster")
+    assert check_cluster("a", Answer(403), ()).startswith("not checked")
+    assert check_cluster("", answer, ()).startswith("not checked")
+    with pytest.raises(RefusedError, match="--override other-cluster"):
+        check_cluster("b", answer, ())
+    with pytest.raises(UnreachableError):
+        check_cluster("a", Answer(503), ())
 
 
 # --- requests ------------------------------------------------------------------------------------------------
@@ -197,6 +261,7 @@ def test_the_default_account_is_merged_with_the_one_that_a_controller_makes() ->
         (404, {}, True),
         (403, {"message": 'error looking up service account shop/web: serviceaccount "web" not found'}, True),
         (403, {"message": "exceeded quota"}, False),
+        (403, {"message": "status unknown for quota: shop, resources: pods"}, True),
         (409, {"reason": "Conflict"}, True),
         (409, {"reason": "AlreadyExists"}, False),
         (422, {"message": "spec.selector: not found"}, False),

@@ -66,3 +66,10 @@ def _version(version: Mapping[str, Json]) -> dict[str, Json]:
         for column in version.get(_COLUMNS) or ()
     ]
     return {**version, _COLUMNS: columns} if columns else dict(version)
+
+
+def stores_status(definition: Mapping[str, Json], api_version: str) -> bool:
+    """Whether a custom object's status is written with the object, because its version has no status subresource."""
+    versions = definition_v1(definition)["spec"]["versions"]
+    name = api_version.rpartition("/")[2]
+    return any(it["name"] == name and (it.get("subresources") or {}).get("status") is None for it in versions)

@@ -24,6 +24,8 @@ class FieldChange(Frozen):
 
 def differences(old: Json, new: Json, path: str = "") -> Iterator[FieldChange]:
     """The fields in which two objects differ, such as `spec.containers[0].image`. Missing and null are the same."""
+    if old == new:
+        return
     if isinstance(old, Mapping) and isinstance(new, Mapping):
         for name in sorted(old.keys() | new.keys()):
             yield from differences(old.get(name), new.get(name), f"{path}.{name}" if path else name)

@@ -1,0 +1,182 @@
+"""Plan a recovery: compare a snapshot's objects with the live ones. Changes nothing."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from typing import Any
+
+from orchestrator.app.recovery.live import Live
+from orchestrator.app.recovery.source import Selection, Source, Wanted
+from orchestrator.core.hosts.api_calls import Answer
+from orchestrator.core.objects.addresses import SERVICES, holders, with_addresses, without_refused_address
+from orchestrator.core.objects.authored import changed_fields
+from orchestrator.core.objects.blockers import check_cluster, refuse_deletion
+from orchestrator.core.objects.compare import decide
+from orchestrator.core.objects.dependencies import BINDINGS, needs
+from orchestrator.core.objects.owners import dependents_first, managers_of, owners_of, with_owners
+from orchestrator.core.objects.recovery import (
+    BEING_DELETED,
+    DEFINITIONS,
+    NAMESPACES,
+    VOLUMES,
+    WRITTEN,
+    Fate,
+    Item,
+    Recovery,
+    Values,
+    in_order,
+    parents,
+)
+from orchestrator.core.objects.requests import ask_for, is_early, is_taken, write
+from orchestrator.core.objects.selection import skipped
+from orchestrator.core.objects.served_versions import stores_status
+from orchestrator.core.objects.volumes import reconnect, volume_of
+from orchestrator.core.text import count
+from orchestrator.errors import RefusedError, again
+from orchestrator.etcd.registry import ObjectKey
+
+_GONE = Answer(404)
+_KUBE_SYSTEM = ObjectKey(NAMESPACES, "", "kube-system")
+_STAND_IN = "default"
+"""The namespace in which the API server rehearses objects whose own namespace does not exist yet."""
+_DESPITE = {
+    Fate.ENDED: "it had finished, and may run again",
+    Fate.MADE_AGAIN: "a controller manages it, and may replace it",
+}
+"""Remarks on objects that are recovered only because they are named."""
+
+
+async def plan_recovery(live: Live, source: Source, wanted: Wanted) -> Recovery:
+    """Decide each object's fate, and have the API server rehearse each write.
+
+    Raises UsageError if the snapshot has no such object; RefusedError if it is of another cluster or was taken during
+    the deletion, or if a live namespace is being deleted.
+    """
+    selection = await source.select(wanted)
+    stored = (await source.supporting([_KUBE_SYSTEM])).get(_KUBE_SYSTEM, {"metadata": {}})
+    (answer,) = await live.ask([ask_for(_KUBE_SYSTEM, "v1")])
+    cluster_check = check_cluster(stored["metadata"].get("uid", ""), answer, wanted.overrides)
+    live.reporter.note(f"asking the API server about {count(len(selection.values), 'object')}")
+    recovery = await _Planning(live, source, wanted).plan(selection)
+    return replace(recovery, cluster_check=cluster_check)
+
+
+@dataclass(slots=True)
+class _Planning:
+    live: Live
+    source: Source
+    wanted: Wanted
+    stored: dict[ObjectKey, Mapping[str, Any]] = field(default_factory=dict)  # in a served version
+    answers: dict[ObjectKey, Answer] = field(default_factory=dict)
+    absent: set[str] = field(default_factory=set)  # namespaces
+
+    async def plan(self, selection: Selection) -> Recovery:
+        containers = await self.source.supporting(parents(selection.values))
+        refuse_deletion(containers, self.wanted.overrides)
+        alive = await self.live.owner_uids(owners_of({**containers, **selection.values}))
+        fates = skipped(selection.values, alive)
+        skips = {key: fate for key, fate in fates.items() if key not in selection.named}
+        chosen = {key: it for key, it in selection.values.items() if key not in skips}
+        items = await self._parents({key: containers[key] for key in containers.keys() & parents(chosen) - {*chosen}})
+        items += await self._compare(chosen, containers)
+        created = {it.key: self.stored[it.key] for it in items if it.fate is Fate.CREATE}
+        refuse_deletion(created, self.wanted.overrides)
+        items = [it.noting(why) if it.key in created and (why := _despite(fates, it)) else it for it in items]
+        items = await self._with_addresses(await self._with_volumes(self._with_owners(items, alive)))
+        items, refused = await self._rehearse(items)
+        ordered = in_order((*map(self._described, items), *selection.unreadable, *map(Item, skips, skips.values())))
+        whole = (it.key for it in ordered if it.fate in (Fate.CREATE, Fate.REPLACE))
+        unknown = {key: paths for key in whole if (paths := self.source.unknown.get(key))}
+        missing = await self._missing(chosen, {it.key for it in items})
+        return Recovery(ordered, refused, unknown, missing, instances=self._instances(chosen))
+
+    async def _parents(self, needed: Values) -> list[Item]:
+        """Return the namespaces and definitions that must be created first."""
+        found = await self._compare(needed, {})
+        if deleted := [it.key.name for it in found if it.why == BEING_DELETED]:
+            raise RefusedError(f"still being deleted: {', '.join(deleted)}; wait until it is gone", again())
+        found = [it for it in found if it.fate is Fate.CREATE]
+        self.absent = {it.key.name for it in found if it.key.resource == NAMESPACES}
+        return found
+
+    async def _ask(self, values: Values) -> None:
+        self.stored |= await self.live.in_served_versions(values)
+        asked = [key for key in values if key.namespace not in self.absent]
+        answers = await self.live.ask([ask_for(key, self.stored[key]["apiVersion"]) for key in asked], "compared")
+        self.answers |= dict.fromkeys(values, _GONE) | dict(zip(asked, answers, strict=True))
+
+    async def _compare(self, values: Values, containers: Values) -> list[Item]:
+        await self._ask(values)
+        items = []
+        for key in values:
+            value, definition = self.stored[key], containers.get(ObjectKey(DEFINITIONS, "", key.resource))
+            with_status = definition is not None and stores_status(definition, value["apiVersion"])
+            item = decide(key, value, self.answers[key], replaces=self.wanted.replaces, with_status=with_status)
+            uid, was_encrypted = value["metadata"].get("uid", ""), key in self.source.encrypted
+            managers = managers_of(value) if item.fate is Fate.CREATE else ()
+            items.append(replace(item, uid=uid, managers=managers, was_encrypted=was_encrypted))
+        return items
+
+    def _with_owners(self, items: list[Item], alive: Mapping[tuple[str, str], str]) -> list[Item]:
+        coming = {it.uid for it in items if it.fate is Fate.CREATE}
+        return dependents_first(
+            with_owners(it, self.stored[it.key], self.answers[it.key], alive, coming) for it in items
+        )
+
+    async def _with_volumes(self, items: list[Item]) -> list[Item]:
+        """Add what must be done with volumes so that new claims get their data back."""
+        keys = {name: ObjectKey(VOLUMES, "", name) for it in items if (name := volume_of(it))}
+        answers = await self.live.ask([ask_for(key, "v1") for key in keys.values()])
+        live, stored = dict(zip(keys, answers, strict=True)), await self.source.supporting(keys.values())
+        self.stored |= stored
+        found: list[Item] = []
+        for it in items:
+            name, empty = volume_of(it), self.wanted.empty_volumes
+            found += reconnect(it, live[name], stored.get(keys[name]), empty=empty) if name else (it,)
+        return found
+
+    async def _with_addresses(self, items: list[Item]) -> list[Item]:
+        is_needed = any(it.key.resource == SERVICES and it.fate is Fate.CREATE for it in items)
+        taken = holders(await self.live.list_all("/api/v1/services")) if is_needed else {}
+        return [
+            with_addresses(it, self.stored[it.key], self.answers[it.key], taken) if it.key.resource == SERVICES else it
+            for it in items
+        ]
+
+    async def _rehearse(self, items: Sequence[Item]) -> tuple[list[Item], dict[ObjectKey, str]]:
+        """Return the items without addresses that the API server refuses, and why it would refuse others."""
+        new = {it.key.name for it in items if it.fate is Fate.CREATE and it.key.resource == DEFINITIONS}
+        judged = [it for it in items if it.fate in WRITTEN and it.key.resource not in new]
+        amended, refused = dict[ObjectKey, Item](), dict[ObjectKey, str]()
+        while judged:
+            requests = [write(it, rehearse_in=_STAND_IN if it.key.namespace in self.absent else "") for it in judged]
+            pairs, judged = zip(judged, await self.live.ask(requests, "tried"), strict=True), []
+            for it, answer in pairs:
+                if other := without_refused_address(it, answer):
+                    amended[it.key] = other
+                    judged.append(other)
+                elif not (answer.is_good or is_early(it, answer) or is_taken(answer) or "dry run" in answer.message):
+                    refused[it.key] = await self.live.refusal(it, answer)
+        return [amended.get(it.key, it) for it in items], refused
+
+    def _described(self, item: Item) -> Item:
+        if item.fate is not Fate.CREATE:
+            return item
+        return replace(item, changed=changed_fields(self.stored[item.key], item.value))
+
+    async def _missing(self, chosen: Values, planned: Collection[ObjectKey]) -> dict[ObjectKey, ObjectKey]:
+        """Return the cluster-wide objects that the chosen ones need, and that only the snapshot has."""
+        needed = needs(chosen, await self.source.all_of(BINDINGS))
+        stored = await self.source.supporting(key for key in needed if key not in planned)
+        await self._ask(stored)
+        return {key: needed[key] for key in stored if self.answers[key].status == _GONE.status}
+
+    def _instances(self, chosen: Values) -> tuple[str, ...]:
+        """Return the custom resources that have objects in the snapshot, of which only the definition is chosen."""
+        defined = {key.name for key in chosen if key.resource == DEFINITIONS} - {key.resource for key in chosen}
+        return tuple(sorted(defined & {resource for resource, _ in self.source.store.counts}))
+
+
+def _despite(fates: Mapping[ObjectKey, Fate], item: Item) -> str:
+    return _DESPITE.get(fates[item.key], "") if item.key in fates else ""
