@@ -9,6 +9,7 @@ state=$1 run=$2 attempt=$3
 shift 3 # STEP TIMEOUT_S LETS_GO...
 umask 077
 export LC_ALL=C
+if command -v gnusync >/dev/null; then sync() { gnusync "$@"; }; fi # uutils' sync flushes all disks
 cd / || exit 1
 
 start_time() { # PID: its start time in clock ticks since the boot; the pid alone may be another process by now

@@ -2,6 +2,7 @@
 # on the host. The caller appends one line that names the function and its quoted arguments.
 umask 077
 export LC_ALL=C
+if command -v gnusync >/dev/null; then sync() { gnusync "$@"; }; fi # uutils' sync flushes all disks
 echo() { printf '%s\n' "$*"; } # dash's own turns \n in a value into a new line
 
 put() { # FILE TEXT [sync]: writes the file by a rename; on a full disk it deletes the run's reserve first

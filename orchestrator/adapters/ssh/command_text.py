@@ -18,6 +18,9 @@ RUNS = "orchestrator: it runs\n"
 """A script that runs prints this first, on both streams: sudo has started it, and the connection is alive. What stands
 before it is a greeting of the login shell or a warning of sudo's."""
 
+_SYNC = 'if command -v gnusync >/dev/null; then sync() { gnusync "$@"; }; fi\n'
+"""uutils' `sync FILE` flushes all disks, and its `--data` ignores errors. Ubuntu keeps GNU's under this name."""
+
 
 def look_words(command: Command) -> tuple[tuple[str, ...], bytes]:
     """Return the command line and the standard input of a look.
@@ -27,7 +30,7 @@ def look_words(command: Command) -> tuple[tuple[str, ...], bytes]:
     """
     limit = ("timeout", "-k", "5", str(math.ceil(command.timeout_s) + 1))
     if command.script:
-        text = f"export LC_ALL=C\n{ECHO}{assignments(command.values)}{command.script}"
+        text = f"export LC_ALL=C\n{ECHO}{_SYNC}{assignments(command.values)}{command.script}"
         return (*limit, "sh", "-s", "--", *command.argv[1:]), script_stdin(text)
     return (*limit, "env", "LC_ALL=C", *command.argv), b""
 
@@ -73,5 +76,5 @@ def run_text(command: Command) -> str:
     A program, such as a hook, gets the usual umask: what it makes may be for others.
     """
     if command.script:
-        return f"{ECHO}{assignments(command.values)}set -- {shlex.join(command.argv[1:])}\n{command.script}"
+        return f"{ECHO}{_SYNC}{assignments(command.values)}set -- {shlex.join(command.argv[1:])}\n{command.script}"
     return f"umask 022\nexec {shlex.join(command.argv)}"

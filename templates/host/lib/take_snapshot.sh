@@ -6,9 +6,17 @@ umask 077
 safety=$STATE/$RUN/safety.db
 [ ! -e "$safety" ] || exit 0
 rm -f "$safety.part"
+decode_lines() { # each line of standard input has its own padding
+    if [ "$(printf 'YQ==\nYg==\n' | base64 -d 2>/dev/null)" = ab ]; then
+        base64 -d
+    else
+        # uutils' base64 rejects padding in mid-stream. `read` would take one system call for each byte.
+        awk '{ print | "base64 -d" } /=$/ { close("base64 -d") }'
+    fi
+}
 ask_gateway() { # CERT KEY
     fetch POST "$client_url/v3/maintenance/snapshot" "$client_address" "$client_ca" "$1" "$2" '{}' 2>/dev/null |
-        grep -o '"blob":"[^"]*"' | cut -d '"' -f 4 | base64 -d >"$safety.part"
+        grep -o '"blob":"[^"]*"' | cut -d '"' -f 4 | decode_lines >"$safety.part"
 }
 ask_etcdctl() {
     rm -f "$safety.part"

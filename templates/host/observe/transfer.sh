@@ -12,7 +12,7 @@ login=${SUDO_USER:-$(id -un)}
 home=$(getent passwd "$login" | cut -d : -f 6)
 sshd=$(PATH=$PATH:/usr/sbin:/sbin command -v sshd)
 settings=$(${sshd:-false} -T -C "user=$login,host=localhost,addr=127.0.0.1" 2>/dev/null)
-setting() { echo "$settings" | while read -r name value; do [ "$name" != "$1" ] || echo "$value"; done; }
+setting() { echo "$settings" | grep -i "^$1 " | cut -d ' ' -f 2-; } # OpenSSH 10.4 prints names in mixed case
 file=$(setting authorizedkeysfile)
 file=${file%% *}
 case $file in *%h*) file=$home${file#*%h} ;; esac

@@ -92,6 +92,12 @@ def test_an_sshd_that_lets_no_key_expire_takes_nothing(host: FakeHost, version: 
     assert ("closed its sshd" in host.look("observe/transfer.sh", peers=()).stdout) is is_closed
 
 
+def test_sshd_settings_in_mixed_case_are_read(host: FakeHost) -> None:
+    settings = "PubkeyAuthentication yes\\nAuthorizedKeysFile /Keys/%u .ssh/other\\nForceCommand none\\n"
+    host.program("sshd", f'if [ "$1" = -T ]; then printf %b "{settings}"; else echo OpenSSH_10.4p1 >&2; fi')
+    assert f"keys {LOGIN} /Keys/{LOGIN}\n" in host.look("observe/transfer.sh", peers=()).stdout
+
+
 def test_it_goes_on_from_what_has_come_before(host: FakeHost) -> None:
     (host.folder / "snapshot.db.part.1").write_bytes(CONTENT[:1000] + b"half a frame that is cut off")
     done = run(host, "take", gzip.compress(CONTENT[1000:2000]) + gzip.compress(CONTENT[2000:]), offset=1000)
