@@ -15,6 +15,8 @@ from orchestrator.errors import LoginError, program
 FILE = "ORCHESTRATOR_SUDO_PASSWORD_FILE"
 """Names a folder with a file for each host, or one file: for the hosts with `sudo: password`, or else for all."""
 
+_LINE_BYTES = 4096
+
 
 class SudoPasswords:
     """Asks on the terminal for each host. Hosts with `sudo: password` and the same user share one answer."""
@@ -64,11 +66,17 @@ def _user(host: Host) -> str:
 
 
 def _read(path: Path) -> str:
+    """Return a private file's first line, without a BOM: sudo would count each further line as a failed login."""
     try:
-        mode, password = path.stat().st_mode, path.read_text(encoding="utf-8").rstrip("\n")
+        mode = path.stat().st_mode
+        with path.open("rb") as file:
+            password = file.readline(_LINE_BYTES).decode("utf-8-sig").rstrip("\n").partition("\r")[0]
     except (OSError, UnicodeDecodeError) as error:
         why = error.strerror if isinstance(error, OSError) else "it is not text"
         raise LoginError(f"cannot read the sudo password from {path}: {why}") from error
     if mode & 0o077:
         raise LoginError(f"{path} is readable by other users", program("chmod", "600", str(path)))
+    if not password or "\0" in password:
+        why = "it is not text" if password else "its first line is empty"
+        raise LoginError(f"cannot read the sudo password from {path}: {why}")
     return password

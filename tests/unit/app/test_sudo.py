@@ -120,3 +120,13 @@ async def test_file_that_is_not_text_is_named(monkeypatch: pytest.MonkeyPatch, t
     (tmp_path / "key").write_bytes(b"\xff\xfe")
     with pytest.raises(LoginError, match="not text"):
         await read(monkeypatch, tmp_path / "key")
+
+
+@pytest.mark.parametrize("text", ["\ufeffs\u00e9cret ", "s\u00e9cret \r\n", "\ufeffs\u00e9cret \n\n# a note\n"])
+async def test_only_first_line_without_bom_is_used(monkeypatch: pytest.MonkeyPatch, tmp_path: Path, text: str) -> None:
+    assert await read(monkeypatch, private(tmp_path / "password", text)) == "s\u00e9cret "
+
+
+async def test_empty_password_is_not_sent(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    with pytest.raises(LoginError, match="first line is empty"):
+        await read(monkeypatch, private(tmp_path / "password", "\nsecret\n"))
