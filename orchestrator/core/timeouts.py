@@ -134,6 +134,9 @@ SERVED_POLL_S = 2.0
 
 # --- the connection -------------------------------------------------------------------------------------
 
+SSH_CONFIG_S = 120.0
+"""`ssh -G` for one host. A `Match exec` may wait for the operator to sign in with a browser."""
+
 CONNECT_S = 10.0
 """One login attempt of three. A host behind two bastions on a bad line answers within a few seconds.
 """

@@ -6,6 +6,7 @@ set -eu
 cache=$(cd "$(dirname "$0")/../.." && pwd)/.cache/programs
 PATH=$PATH:/usr/sbin:/sbin:$cache/bin
 NEEDED="sshd:openssh-server ssh:openssh-client ssh-keygen:openssh-client curl:curl openssl:openssl
+    ssh-agent:openssh-client ssh-add:openssh-client ssh-keyscan:openssh-client
     busybox:busybox-static zstd:zstd age:age age-keygen:age"
 
 missing=

@@ -1,4 +1,4 @@
-"""The operator's ssh_config, as OpenSSH reads it.
+"""The settings of an ssh_config, and a parser for laptops where `ssh -G` cannot supply them (see openssh.py).
 
 asyncssh refuses a whole file for one line that OpenSSH accepts: a comment after a value, an apostrophe in a comment, a
 time such as `1m`, a condition that needs more of the laptop. Such a line must not keep an operator from the hosts.
@@ -7,16 +7,21 @@ time such as `1m`, a condition that needs more of the laptop. Such a line must n
 from __future__ import annotations
 
 import getpass
+import hashlib
 import logging
+import os
 import re
+import socket
 import tempfile
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from itertools import takewhile
 from pathlib import Path
 from typing import Any, cast
 
 from asyncssh.config import ConfigParseError, SSHClientConfig, SSHConfig
+
+from orchestrator.adapters.ssh.text_files import read_lines
 
 log = logging.getLogger(__name__)
 
@@ -35,6 +40,9 @@ _WORDS = re.compile(r"""(\s*(?!\#)("(\\.|[^"\\])*"|'(\\.|[^'\\])*'|\\.|[^\s"'\\]
 _TIMES = frozenset(("ConnectTimeout", "ServerAliveInterval"))
 _UNIT_S = {"": 1, "s": 1, "m": 60, "h": 3600, "d": 86400, "w": 604800}
 
+_PATHS = ("CertificateFile", "IdentityAgent", "IdentityFile", "UserKnownHostsFile")
+_SHELL_SYNTAX = re.compile(r"""[\s'"`$;&<>|(){}]|^-|\\$""")
+
 _Handler = Callable[[Any, str, list[str]], None]
 
 
@@ -48,7 +56,20 @@ def read_config(
         # Skip HostKeyAlgorithms there: a system's crypto policy would put other kinds before the known host key.
         settings._options.setdefault("HostKeyAlgorithms", ())
         settings = cast(_Config, _Config.load(settings, files, False, False, True, *login))
-    settings.drop_unusable()
+    settings.complete()
+    return settings
+
+
+def from_words(address: str, options: Iterable[tuple[str, list[str]]]) -> SSHClientConfig:
+    """Return the settings for one host from options, in lower case, and their arguments. Raises ConfigParseError."""
+    settings = cast(_Config, _Config.load(None, (), False, False, False, getpass.getuser(), (), address, ()))
+    for name, words in options:
+        option, handler = settings._handlers[name]
+        if name == "hostname":  # it is expanded already, and the zone of an IPv6 address looks like a token
+            settings._options[option] = words[0]
+        else:
+            handler(settings, option, words)
+    settings.complete()
     return settings
 
 
@@ -91,6 +112,20 @@ def _splittable(line: str) -> str:
     return line if option in {"host", "match", *map(str.lower, _NEEDED)} else ""
 
 
+def _expand(option: str, text: str, tokens: dict[str, str]) -> str:
+    """Replace tokens such as `%h`, and `${VARIABLE}` in paths. Raises ConfigParseError."""
+
+    def replace(match: re.Match[str]) -> str:
+        if match["variable"]:
+            return os.environ.get(match["variable"], match[0]) if option in _PATHS else match[0]
+        value = tokens.get(match["token"], match[0])
+        if option == "ProxyCommand" and _SHELL_SYNTAX.search(value):
+            raise ConfigParseError(f"ProxyCommand: {match[0]} is {value!r}, which a shell would interpret")
+        return value
+
+    return re.sub(r"%(?P<token>.)|\$\{(?P<variable>\w+)\}", replace, text)
+
+
 @dataclass(frozen=True)
 class _Copy:
     """A file with splittable lines. In messages it has the name of the operator's file."""
@@ -107,29 +142,58 @@ class _Copy:
 
 class _Config(SSHClientConfig):
     _handlers = {  # noqa: RUF012 - asyncssh declares it so
-        name: (option, _as_openssh(option, handler)) for name, (option, handler) in SSHClientConfig._handlers.items()
+        name: (option, _as_openssh(option, handler))
+        for name, (option, handler) in (
+            *SSHClientConfig._handlers.items(),
+            ("proxyusefdpass", ("ProxyUseFdpass", SSHConfig._set_bool)),
+        )
     }
 
-    _percent_expand = SSHClientConfig._percent_expand | {"UserKnownHostsFile"}
+    _percent_expand = set()  # noqa: RUF012 - asyncssh would expand after each included file, before the host is known
 
     def has_match_final(self) -> bool:
         """Keep asyncssh from a final pass of its own, with its own parser."""
         return False
 
-    def drop_unusable(self) -> None:
-        """OpenSSH goes on without a certificate that is missing, or a token that it cannot use; asyncssh does not."""
-        self._options.pop("PKCS11Provider", None)
-        files = cast(list[str], self._options.pop("CertificateFile", []))
-        if there := [file for file in dict.fromkeys(files) if Path(file).expanduser().is_file()]:
-            self._options["CertificateFile"] = there
+    def complete(self) -> None:
+        """Apply the rules that hold once all lines are read. Raises ConfigParseError."""
+        options = self._options
+        options.pop("PKCS11Provider", None)  # its PIN cannot be asked for; the token's keys work through an agent
+        for option in ("ForwardAgent", "RemoteCommand"):
+            options.pop(option, None)
+        for later in [option for option in options if option in {"ProxyCommand", "ProxyJump"}][1:]:
+            del options[later]  # ssh_config(5): whichever comes first wins, also if it is `none`
+        tokens = self._host_tokens()
+        for option in ("ProxyCommand", "ProxyJump", *_PATHS):
+            value = options.get(option)
+            if isinstance(value, list):
+                options[option] = [_expand(option, item, tokens) for item in value]
+            elif isinstance(value, str):
+                options[option] = _expand(option, value.lstrip("= \t"), tokens)
 
-    def _set_tokens(self) -> None:
-        super()._set_tokens()
-        self._tokens["k"] = cast(str, self._options.get("HostKeyAlias") or self._orig_host)
+    def _host_tokens(self) -> dict[str, str]:
+        """Return the values of ssh_config(5), TOKENS."""
+        options, laptop = self._options, socket.gethostname()
+        tokens = {
+            "%": "%",
+            "d": str(Path.home()),
+            "h": str(options.get("Hostname") or self._orig_host),
+            "i": str(os.getuid()),
+            "j": str(options.get("ProxyJump") or ""),
+            "k": str(options.get("HostKeyAlias") or self._orig_host),
+            "L": laptop.partition(".")[0],
+            "l": laptop,
+            "n": self._orig_host,
+            "p": str(options.get("Port", 22)),
+            "r": str(options.get("User") or self._local_user),
+            "u": self._local_user,
+        }
+        connection = "".join(tokens[name] for name in "lhprj")
+        return tokens | {"C": hashlib.sha1(os.fsencode(connection), usedforsecurity=False).hexdigest()}
 
     def parse(self, path: Path) -> None:
         """Parse a file, or one that it includes."""
-        lines = path.read_text("utf-8", "replace").splitlines()
+        lines = read_lines(path)
         with tempfile.NamedTemporaryFile("w", encoding="utf-8", prefix="orchestrator-") as file:
             file.write("\n".join(map(_splittable, lines)))
             file.flush()

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import logging
 import os
 import re
@@ -20,8 +21,9 @@ from tenacity import (
 )
 from tenacity.stop import StopBaseT
 
-from orchestrator.adapters.ssh.config import read_config
+from orchestrator.adapters.ssh.identities import offered_keys
 from orchestrator.adapters.ssh.known_hosts import HostKeyCheck, fingerprint
+from orchestrator.adapters.ssh.proxy import Proxy
 from orchestrator.adapters.ssh.route import Endpoint
 from orchestrator.core.model.outcome import Failure, Output
 from orchestrator.core.timeouts import BEAT_S, CONNECT_S, GOODBYE_S, JOIN_S, STALLED_S, UNANSWERED_S
@@ -92,6 +94,7 @@ class Line:
         self._patience = patience
         self._lock = asyncio.Lock()
         self._connection: asyncssh.SSHClientConnection | None = None
+        self._proxy: Proxy | None = None
 
     async def open(self) -> None:
         """Connect for the first time, with a few attempts. Raises NoAnswerError."""
@@ -121,29 +124,49 @@ class Line:
         if self._connection is not None:
             self._connection.abort()
             self._connection = None
+            self._stop_proxy()
+
+    def _stop_proxy(self) -> None:
+        if self._proxy is not None:
+            self._proxy.stop()
+            self._proxy = None
 
     async def close(self) -> None:
         if self._connection is not None:
             connection, self._connection = self._connection, None
+            proxy, self._proxy = self._proxy, None
             connection.close()
             try:
                 async with asyncio.timeout(GOODBYE_S):
                     await connection.wait_closed()
             except TimeoutError:
                 connection.abort()
+            finally:
+                if proxy:
+                    proxy.stop()
 
     async def _connect(self) -> asyncssh.SSHClientConnection:
         tunnel = await self._via.connection() if self._via else None
         check = HostKeyCheck(self.endpoint)
-        try:
-            connection = await self._login(check, tunnel)
-        except (asyncssh.Error, OSError, ValueError) as error:
-            failure, why = _reason(error, check)
-            if check.is_new:
-                self.host_key = fingerprint(check.shown) if check.shown else ""
-            if failure is Failure.LOGIN:
-                why += _locked_keys(self.endpoint)
-            raise NoAnswerError(failure, f"{self.endpoint.name} ({self.endpoint}): {why}") from error
+        self._stop_proxy()
+        with contextlib.ExitStack() as on_failure:
+            proxy = None
+            try:
+                if self.endpoint.proxy_command:
+                    proxy = Proxy(self.endpoint.proxy_command)
+                    on_failure.callback(proxy.stop)
+                connection = await self._login(check, tunnel, proxy)
+            except (asyncssh.Error, OSError, ValueError) as error:
+                failure, why = _reason(error, check)
+                if check.is_new:
+                    self.host_key = fingerprint(check.shown) if check.shown else ""
+                if failure is Failure.LOGIN:
+                    why += _locked_keys(self.endpoint)
+                if failure is Failure.UNREACHABLE and proxy:
+                    why = await proxy.explain(why)
+                raise NoAnswerError(failure, f"{self.endpoint.name} ({self.endpoint}): {why}") from error
+            on_failure.pop_all()
+        self._proxy = proxy
         self.login = connection.get_extra_info("username", "")
         key = connection.get_server_host_key()
         self.host_key = fingerprint(key) if key else ""
@@ -151,12 +174,19 @@ class Line:
         return connection
 
     async def _login(
-        self, check: HostKeyCheck, tunnel: asyncssh.SSHClientConnection | None
+        self, check: HostKeyCheck, tunnel: asyncssh.SSHClientConnection | None, proxy: Proxy | None
     ) -> asyncssh.SSHClientConnection:
         endpoint, patience = self.endpoint, self._patience
         settings = asyncssh.SSHClientConnectionOptions(config=None, client_keys=None)
-        settings.config = read_config(endpoint.configs, endpoint.address, endpoint.user, endpoint.port)
-        async with asyncio.timeout(2 * patience.connect_timeout_s):
+        settings.config = endpoint.settings or settings.config
+        # ConnectTimeout only extends the limit: to OpenSSH it covers less than the whole login.
+        timeout_s = max(patience.connect_timeout_s, endpoint.connect_timeout_s)
+        async with asyncio.timeout(2 * timeout_s), contextlib.AsyncExitStack() as stack:
+            sock = None
+            if proxy:
+                sock = await proxy.connect(passes_socket=endpoint.proxy_passes_socket)
+                stack.push(lambda failed, *_: sock.close() if failed else None)
+            keys = await stack.enter_async_context(offered_keys(endpoint))
             return await asyncssh.connect(
                 endpoint.address,
                 endpoint.port,
@@ -167,17 +197,21 @@ class Line:
                 server_host_key_algs=check.algorithms,
                 encryption_algs=() if endpoint.ciphers else _CIPHERS,  # an argument would override the ssh_config
                 tunnel=tunnel,
+                sock=sock,
+                proxy_command=None,
                 username=endpoint.user or (),
-                client_keys=list(endpoint.keys) or (),
-                ignore_encrypted=True,
+                client_keys=keys or None,
+                client_certs=[],
+                agent_path=None,
+                agent_identities=None,
                 agent_forwarding=False,
                 x11_forwarding=False,
                 # Large data is already compressed, and zlib here would block the event loop: 38 s per GiB.
                 compression_algs=("none", "zlib@openssh.com"),
                 request_pty=False,
                 command=None,
-                connect_timeout=patience.connect_timeout_s,
-                login_timeout=patience.connect_timeout_s,
+                connect_timeout=timeout_s,
+                login_timeout=timeout_s,
                 keepalive_interval=patience.keepalive_s,
                 keepalive_count_max=3,
             )
@@ -186,6 +220,8 @@ class Line:
 def _reason(error: Exception, check: HostKeyCheck) -> tuple[Failure, str]:
     """Return why the login failed, most specific first: asyncssh's errors overlap."""
     text = str(error) or type(error).__name__
+    if isinstance(error, asyncssh.HostKeyNotVerifiable) and "key is revoked" in text:
+        return Failure.HOST_KEY, "host key revoked: a known_hosts file marks the key, or its CA, as @revoked"
     if isinstance(error, asyncssh.HostKeyNotVerifiable):
         return Failure.HOST_KEY, check.refusal()
     if isinstance(error, asyncssh.KeyExchangeFailed) and "host key" in text:
@@ -216,12 +252,16 @@ def _locked_keys(endpoint: Endpoint) -> str:
     files = [Path(key) for key in endpoint.keys] or sorted(Path("~/.ssh").expanduser().glob("id_*"))
     for file in files:
         if file.suffix == ".pub":
+            if endpoint.keys and not endpoint.agent:
+                return f"; {file} is a public key, and no ssh-agent is set to sign for it"
             continue
         try:
             asyncssh.read_private_key(file)
         except asyncssh.KeyImportError as error:
             if str(error).startswith("Passphrase"):
                 return f"; {file} has a passphrase: run `ssh-add {file}`"
+            if endpoint.keys:
+                return f"; {file} is not a usable private key: {error}"
         except OSError:
             continue
     return ""

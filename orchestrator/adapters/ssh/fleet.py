@@ -6,16 +6,22 @@ An act survives its connection, so a broken connection is reopened and the act j
 from __future__ import annotations
 
 import asyncio
+import contextlib
+import resource
 from collections.abc import Awaitable, Callable, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from types import TracebackType
 from typing import Self
 
 from orchestrator.adapters.ssh.carrier import SshCarrier
 from orchestrator.adapters.ssh.connection import Line, NoAnswerError, Patience
+from orchestrator.adapters.ssh.openssh import Resolver
 from orchestrator.adapters.ssh.packing import Limit
+from orchestrator.adapters.ssh.passwords import PasswordGate
 from orchestrator.adapters.ssh.remote import SshRemote
 from orchestrator.adapters.ssh.route import Endpoint, route
-from orchestrator.adapters.ssh.shell import AskPassword, Shell
+from orchestrator.adapters.ssh.shell import Shell
 from orchestrator.core.inventory.inventory import Host, Inventory, Role
 from orchestrator.core.model.outcome import Output
 from orchestrator.core.timeouts import CONNECT_S
@@ -27,6 +33,12 @@ MOST_LOGINS = 16
 
 SLOT_S = CONNECT_S / 2
 """How long a login delays others. A host that is silent for longer costs neither CPU nor signatures."""
+
+MOST_LOOKUPS = 8
+"""Concurrent `ssh -G` processes. Each takes about 10 ms of CPU, but may wait for DNS or a `Match exec`."""
+
+OPEN_FILES = 10240
+"""Each host takes up to a few descriptors. macOS allows 256 by default, and rejects a limit above this one."""
 
 
 class Fleet:
@@ -46,15 +58,16 @@ class Fleet:
     ) -> None:
         self._inventory = inventory
         self._texts = texts
-        self._sudo_password = sudo_password
+        self._passwords = PasswordGate(sudo_password) if sudo_password else None
+        self._resolver = Resolver()
         self._patience = patience or Patience()
         self._lines: dict[Endpoint, Line] = {}
         self._ways: dict[str, Line] = {}
         self._remotes: dict[str, SshRemote] = {}
         self._logins = asyncio.Semaphore(MOST_LOGINS)
-        self._asking = asyncio.Lock()
 
     async def __aenter__(self) -> Self:
+        _raise_open_files_limit()
         return self
 
     async def __aexit__(
@@ -69,11 +82,23 @@ class Fleet:
 
     async def open(self, hosts: Sequence[str]) -> dict[str, Remote | Output]:
         """Log in to all hosts at once. A host that fails is an Output that says why. Raises UsageError."""
+        await self._resolve(hosts)
         lines = [self._way(name) for name in hosts]
         opened = await asyncio.gather(
             *(self._open(self._inventory.host(name), line) for name, line in zip(hosts, lines, strict=True))
         )
         return dict(zip(hosts, opened, strict=True))
+
+    async def _resolve(self, names: Sequence[str]) -> None:
+        """Compute the routes that need an ssh_config concurrently, off the event loop. Raises UsageError."""
+        hosts = [host for host in map(self._inventory.host, names) if host.config != "none"]
+        loop, threads = asyncio.get_running_loop(), ThreadPoolExecutor(MOST_LOOKUPS, "ssh-config")
+        try:
+            routes = (loop.run_in_executor(threads, route, host, self._inventory, self._resolver) for host in hosts)
+            for host, endpoint in zip(hosts, await asyncio.gather(*routes), strict=True):
+                self._ways.setdefault(host.name, self._line(endpoint))
+        finally:
+            threads.shutdown(wait=False, cancel_futures=True)
 
     def host_key(self, name: str) -> str:
         """Return the fingerprint of the host key that a host has shown: one that is trusted, or the first one of a host
@@ -83,7 +108,7 @@ class Fleet:
     def _way(self, name: str) -> Line:
         """Return the line to a host, cached: computing it reads the ssh_config."""
         if name not in self._ways:
-            self._ways[name] = self._line(route(self._inventory.host(name), self._inventory))
+            self._ways[name] = self._line(route(self._inventory.host(name), self._inventory, self._resolver))
         return self._ways[name]
 
     def public_key(self, name: str) -> str:
@@ -105,7 +130,8 @@ class Fleet:
         return self._lines[endpoint]
 
     async def _open(self, host: Host, line: Line) -> Remote | Output:
-        shell = Shell(line, self._patience, self._asker(host.name))
+        authenticate = partial(self._passwords.authenticate, host.name) if self._passwords else None
+        shell = Shell(line, self._patience, authenticate)
         try:
             await self._log_in(line)
             if host.name not in self._remotes:
@@ -128,13 +154,10 @@ class Fleet:
                 raise
         await opening
 
-    def _asker(self, host: str) -> AskPassword | None:
-        ask = self._sudo_password
-        if ask is None:
-            return None
 
-        async def password() -> str:
-            async with self._asking:  # one prompt at a time
-                return await ask(host)
-
-        return password
+def _raise_open_files_limit() -> None:
+    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    wanted = OPEN_FILES if hard == resource.RLIM_INFINITY else min(OPEN_FILES, hard)
+    if soft != resource.RLIM_INFINITY and soft < wanted:
+        with contextlib.suppress(ValueError, OSError):
+            resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, hard))

@@ -6,14 +6,18 @@ The check never uses asyncssh's defaults: there an empty list of known hosts wou
 from __future__ import annotations
 
 import contextlib
+import re
 import shlex
 from functools import lru_cache
 from pathlib import Path
+from typing import Any
 
 import asyncssh
-from asyncssh.public_key import get_default_certificate_algs
+from asyncssh.public_key import get_default_certificate_algs, get_public_key_algs
 
+from orchestrator.adapters.ssh.openssh import default_configs
 from orchestrator.adapters.ssh.route import DEFAULT_PORT, Endpoint
+from orchestrator.adapters.ssh.text_files import read_lines
 
 _PLAIN_ALGORITHMS = (
     "ssh-ed25519",
@@ -52,12 +56,18 @@ class HostKeyCheck(asyncssh.SSHClient):
         asyncssh alone requests only known kinds. A rebuilt host may have none of them, and would then disconnect
         before it could show its new key.
         """
-        if self._endpoint.host_key_algorithms:
+        configured = self._endpoint.host_key_algorithms
+        if re.search(r"^[-+^]|[*?!]", configured):  # only without `ssh -G`, which prints the resulting list
             return ()
         keys, authorities, *_ = self.known.match(self._endpoint.known_as, "", self._port)
         certificates = get_default_certificate_algs() if authorities else []
         known = [algorithm for key in keys for algorithm in key.sig_algorithms]
-        return tuple(dict.fromkeys([*(name.decode() for name in (*certificates, *known)), *_PLAIN_ALGORITHMS]))
+        preferred = [name.decode() for name in (*certificates, *known)]
+        if not configured:
+            return tuple(dict.fromkeys([*preferred, *_PLAIN_ALGORITHMS]))
+        allowed = configured.split(",")
+        plain = [name for name in allowed if name.encode() in get_public_key_algs()]
+        return tuple(dict.fromkeys([*(name for name in preferred if name in allowed), *plain]))
 
     def validate_host_public_key(self, host: str, addr: str, port: int, key: asyncssh.SSHKey) -> bool:
         """Called for a key that is in no known_hosts file."""
@@ -134,14 +144,29 @@ class HostKeyCheck(asyncssh.SSHClient):
 
     def _advice_to_add(self) -> str:
         endpoint = self._endpoint
-        scan = f"ssh-keyscan -p {endpoint.port} {endpoint.known_as}"
+        file = endpoint.known_hosts[0] if endpoint.known_hosts else Path("~/.ssh/known_hosts")
+        scan = f"ssh-keyscan -p {endpoint.port} {endpoint.known_as} >> {shlex.quote(str(file))}"
         if endpoint.via:
             scan = f"ssh {endpoint.via.address} {scan}"
-        file = endpoint.known_hosts[0] if endpoint.known_hosts else Path("~/.ssh/known_hosts")
+        if endpoint.proxy_command:  # ssh-keyscan cannot use it
+            config = ("-F", *endpoint.configs) if endpoint.configs != default_configs() else ()
+            login = ("-p", str(endpoint.port), *(("-l", endpoint.user) if endpoint.user else ()), endpoint.address)
+            scan = shlex.join(("ssh", *config, "-o", "StrictHostKeyChecking=ask", *login, "true"))
         return (
-            f"compare it with `ssh-keygen -lf` of /etc/ssh/ssh_host_*_key.pub on the host's console, then add it:"
-            f" {scan} >> {shlex.quote(str(file))}"
+            "compare it with `ssh-keygen -lf` of /etc/ssh/ssh_host_*_key.pub on the host's console, then add it:"
+            f" {scan}"
         )
+
+
+class _KnownHosts(asyncssh.SSHKnownHosts):
+    """Matches names in any case, as OpenSSH does, and loses no revocation."""
+
+    def match(self, host: str, addr: str, port: int | None) -> Any:
+        """Return the entries for a host. asyncssh forgets a port's revocations when it falls back to the bare name."""
+        host = host.lower()
+        keys, authorities, _, *x509 = super().match(host, addr, port)
+        revoked = [*self._match(host, addr, port)[2], *self._match(host, addr)[2]]
+        return (keys, authorities, revoked, *x509)
 
 
 def _pin_fingerprint(pin: str) -> str:
@@ -166,7 +191,7 @@ def _version(path: Path) -> tuple[int, ...]:
 def _parse(paths: tuple[Path, ...], versions: tuple[tuple[int, ...], ...]) -> asyncssh.SSHKnownHosts:
     """Parse known_hosts files, cached: hundreds of hosts share one long file, and parsing it per host costs more
     than a login."""
-    known = asyncssh.import_known_hosts("")
+    known = _KnownHosts()
     for path in paths:
         _load(known, path)
     return known
@@ -175,9 +200,19 @@ def _parse(paths: tuple[Path, ...], versions: tuple[tuple[int, ...], ...]) -> as
 def _load(known: asyncssh.SSHKnownHosts, path: Path) -> None:
     """Add a file's entries. An unreadable line trusts nobody, so it is skipped, as in OpenSSH."""
     try:
-        lines = path.read_text("utf-8", "replace").splitlines()
+        lines = read_lines(path)
     except OSError:
         return
     for line in lines:
         with contextlib.suppress(ValueError):
-            known.load(line)
+            known.load(_entry(line))
+
+
+def _entry(line: str) -> str:
+    """Return a line without its comment: asyncssh drops a whole line, even `@revoked`, for one that is not ASCII."""
+    words = line.split()
+    marker = [words.pop(0)] if words and words[0].startswith("@") else []
+    if not words:
+        return ""
+    is_hashed = words[0].startswith("|")
+    return " ".join((*marker, words[0] if is_hashed else words[0].lower(), *words[1:3]))

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import re
 import shlex
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
 from enum import Enum
@@ -20,6 +21,7 @@ from orchestrator.adapters.ssh.command_text import (
     script_stdin,
 )
 from orchestrator.adapters.ssh.connection import Line, NoAnswerError, Patience, is_worth_retrying
+from orchestrator.adapters.ssh.passwords import WrongPasswordError
 from orchestrator.adapters.ssh.ready import Process, ReadyShells
 from orchestrator.adapters.ssh.sessions import Sessions
 from orchestrator.adapters.ssh.streams import PIECE_BYTES, WORDS_BYTES, TooLongError, last_words, read_marked
@@ -40,15 +42,27 @@ who=$(id -u)
 echo "$who"
 if [ "$who" = 0 ]; then echo root # and no line of sudo's in every host's log
 elif ! command -v sudo >/dev/null; then echo missing
-elif sudo -k -n sh -s </dev/null 2>/dev/null; then echo free
-else echo password
+elif refusal=$(LC_ALL=C sudo -k -n sh -s </dev/null 2>&1); then echo free
+else
+    case $refusal in
+    *'must have a tty'*) echo requiretty ;;
+    *) echo password ;;
+    esac
 fi
 """
+
+_PROMPT = b"orchestrator-password:"
+_CHECK_PASSWORD = f"env LC_ALL=C sudo -k -S -p {_PROMPT.decode()} sh -c exit"
+
+_NO_RIGHTS = re.compile(r"not in the sudoers|not allowed to|may not run")
+_WRONG_PASSWORD = re.compile(r"incorrect (password|authentication)|Authentication failed")
+"""How sudo and sudo-rs refuse a login whose password was right, and one whose password was wrong."""
 
 _MOST_BREAKS = 5
 
 T = TypeVar("T")
-AskPassword = Callable[[], Awaitable[str]]
+Authenticate = Callable[[str, Callable[[str], Awaitable[None]]], Awaitable[None]]
+"""Takes a login name and a function that tries a password; see ``PasswordGate.authenticate``."""
 
 
 class Become(Enum):
@@ -62,10 +76,11 @@ class Become(Enum):
 class Shell:
     """Runs command lines on one host, over a line that is reopened when it breaks."""
 
-    def __init__(self, line: Line, patience: Patience, ask_password: AskPassword | None) -> None:
+    def __init__(self, line: Line, patience: Patience, authenticate: Authenticate | None) -> None:
         self.line = line
         self.patience = patience
-        self._ask_password = ask_password
+        self._authenticate = authenticate
+        self._password_refusal = ""
         self._become = Become.NOTHING
         self._password = b""
         self._channels = asyncio.Semaphore(MOST_CHANNELS)
@@ -91,21 +106,42 @@ class Shell:
             case [_, "free"]:
                 self._become = Become.FREE
             case [_, "password"]:
-                await self._find_password()
+                if self._authenticate is None:
+                    raise self._refused("sudo needs a password, but none was given")
+                await self._authenticate(self.line.login, self._try_password)
+            case [_, "requiretty"]:
+                raise self._refused(
+                    "sudo requires a terminal (requiretty), which would corrupt transferred files;"
+                    f" add `Defaults:{self.line.login} !requiretty` with visudo, or log in as root"
+                )
             case [_, "missing"]:
                 raise self._refused("this login is not root, and sudo is not installed")
             case _:
                 raise self._no_shell(output.stdout + output.stderr)
 
-    async def _find_password(self) -> None:
-        """Ask for the password and try it without other input, which sudo would read as further passwords."""
-        if self._ask_password is None:
-            raise self._refused("sudo needs a password, but none was given")
-        self._password = (await self._ask_password()).encode() + b"\n"
-        self._become = Become.PASSWORD
-        output = await self.ask_again(("true",), timeout_s=self.login_s)
-        if output.exit_code != 0:
-            raise self._refused(f"sudo refuses: {output.stderr.decode('utf-8', 'replace').strip()}")
+    async def _try_password(self, password: str) -> None:
+        """Send the password once and nothing after it: sudo would read each further line as another attempt.
+
+        Raises WrongPasswordError, or NoAnswerError if the password is not to blame.
+        """
+        name, line = self.line.endpoint.name, password.encode() + b"\n"
+        try:
+            with _errors_as_no_answer(self.line):
+                process = await self._sessions.start(_CHECK_PASSWORD)
+                with contextlib.closing(process):
+                    async with asyncio.timeout(self.login_s):
+                        stderr = await _answer_one_prompt(process, line)
+        except TimeoutError as error:
+            why = f"sudo took longer than {self.login_s:g} s to check the password"
+            raise NoAnswerError(Failure.TIMEOUT, f"{name}: {why}") from error
+        if stderr is None or _WRONG_PASSWORD.search(stderr):
+            raise WrongPasswordError(f"{name}: sudo refused the password of {self.line.login}")
+        exit_code = self.exit_code(process)
+        if exit_code and not _NO_RIGHTS.search(stderr):
+            raise WrongPasswordError(f"{name}: sudo refused the password of {self.line.login}: {stderr}")
+        self._password, self._become = line, Become.PASSWORD
+        if exit_code:  # the sudoers may allow our shell only with its usual arguments
+            await self.ask_again(("true",), timeout_s=self.login_s)
 
     def keep_ready(self) -> None:
         """Keep shells waiting from now on, so that a call costs one round trip instead of three."""
@@ -146,6 +182,8 @@ class Shell:
     async def _begin(self, words: Sequence[str], *, as_root: bool = True) -> Process:
         """Start a command, as root if need be. Raises NoAnswerError."""
         become = self._become if as_root else Become.NOTHING
+        if become is Become.PASSWORD and self._password_refusal:
+            raise self._refused(self._password_refusal)
         with _errors_as_no_answer(self.line):
             process = await self._sessions.start(become.value + shlex.join(words))
             if become is Become.PASSWORD:
@@ -207,6 +245,8 @@ class Shell:
         if not as_root or self._become is Become.NOTHING:
             return self._no_shell(said)
         lines = said.decode("utf-8", "replace").strip().splitlines() or ["sudo did not start the command"]
+        if _WRONG_PASSWORD.search(lines[-1]):  # it has changed; sending it again would lock the account
+            self._password_refusal = f"sudo refused the password of {self.line.login}"
         return self._refused(lines[-1])  # the last line sums up the others
 
     def _no_shell(self, said: bytes) -> NoAnswerError:
@@ -266,6 +306,24 @@ class Shell:
 
     def _refused(self, why: str) -> NoAnswerError:
         return NoAnswerError(Failure.SUDO, f"{self.line.endpoint.name}: {why}")
+
+
+async def _answer_one_prompt(process: Process, password: bytes) -> str | None:
+    """Give sudo a password and return its stderr; None if it prompts again. Raises TooLongError."""
+    with contextlib.suppress(BrokenPipeError):
+        process.stdin.write(password)
+    stderr = b""
+    while piece := await process.stderr.read(PIECE_BYTES):
+        stderr += piece
+        if stderr.count(_PROMPT) > 1:
+            # PAM would count the end of the input as a second failure. sshd before 7.9 ignores the signal.
+            with contextlib.suppress(OSError):
+                process.kill()
+            return None
+        if len(stderr) > WORDS_BYTES:
+            raise TooLongError(WORDS_BYTES)
+    await last_words(process)
+    return " ".join(stderr.replace(_PROMPT, b"").decode("utf-8", "replace").split())
 
 
 def send(process: Process, data: bytes) -> None:

@@ -338,7 +338,7 @@ async def test_lines_that_only_openssh_understands_are_no_obstacle(sshd: Sshd, h
     [
         "IdentityFile {key}\nPKCS11Provider /usr/lib/opensc-pkcs11.so",
         "IdentityFile {key}\nCertificateFile ~/.ssh/expired-and-deleted-cert.pub",
-        "Match final all\nIdentityFile {key}\nHostKeyAlgorithms ecdsa-sha2-nistp521",
+        "Match final all\nIdentityFile {key}\nHostKeyAlgorithms ecdsa-sha2-nistp521,ssh-ed25519",
         "IdentityFile ~/%k.pem",
     ],
 )

@@ -21,8 +21,8 @@ from tests.integration.ssh.sshd import Sshd, add_user, remove_user
 pytestmark = pytest.mark.e2e
 
 PASSWORD = 'it\'s $ecret; "grüße" \\n'
-FREE, PASSWORDED, PTY, NOBODY, SHELL = (
-    f"orch-{kind}-{os.getpid()}" for kind in ("free", "password", "pty", "nobody", "shell")
+FREE, PASSWORDED, PTY, NOBODY, SHELL, TTY, COUNTED = (
+    f"orch-{kind}-{os.getpid()}" for kind in ("free", "password", "pty", "nobody", "shell", "tty", "counted")
 )
 """Login names that no other test run on this machine uses."""
 RULES = {
@@ -31,6 +31,8 @@ RULES = {
     PTY: "Defaults:{name} use_pty\n{name} ALL=(ALL) ALL\n",
     NOBODY: "# {name} may nothing\n",
     SHELL: "{name} ALL=(ALL) ALL, NOPASSWD: /bin/sh, /usr/bin/sh\n",
+    TTY: "Defaults:{name} requiretty\n{name} ALL=(ALL) NOPASSWD: ALL\n",
+    COUNTED: "Defaults:{name} pam_service={name}\n{name} ALL=(ALL) ALL\n",
 }
 ATTEMPT = "1-aaaa"
 
@@ -156,3 +158,40 @@ async def test_password_appears_nowhere(
     assert "stop.x" in seen and "sudo -k -S" in seen, "we looked while they ran"
     seen += "".join(file.read_text(errors="replace") for file in state.rglob("*") if file.is_file())
     assert PASSWORD not in seen + caplog.text + sshd.log
+
+
+async def test_requiretty_is_named_and_no_password_is_asked_for(sshd: Sshd) -> None:
+    async with login(sshd, TTY) as (output, asked):
+        assert isinstance(output, Output) and output.failure is Failure.SUDO
+        assert f"Defaults:{TTY} !requiretty" in output.detail
+        assert asked == []
+
+
+@pytest.fixture
+def tally(tmp_path: Path) -> Iterator[Path]:
+    """The directory in which pam_faillock counts the failures of one user, who has a PAM service of their own."""
+    service = Path(f"/etc/pam.d/{COUNTED}")
+    service.write_text(
+        f"auth requisite pam_faillock.so preauth dir={tmp_path} nodelay\n"
+        "auth sufficient pam_unix.so nodelay\n"
+        f"auth [default=die] pam_faillock.so authfail dir={tmp_path} nodelay\n"
+        "account required pam_permit.so\nsession required pam_permit.so\n"
+    )
+    yield tmp_path
+    service.unlink()
+
+
+async def test_mistyped_password_does_not_lock_the_account(sshd: Sshd, tally: Path) -> None:
+    async def ask(_: str) -> str:
+        return "mistyped"
+
+    hosts = [host(sshd, name=f"master-{number}", user=COUNTED) for number in (1, 2, 3)]
+    async with Fleet(inventory(*hosts), TEXTS, ask, patience=HASTE) as fleet:
+        outputs = await fleet.open([master.name for master in hosts])
+    details = [output.detail for output in outputs.values() if isinstance(output, Output)]
+    assert sum("sudo refused the password" in detail for detail in details) == 1
+    assert sum("was not sent" in detail for detail in details) == 2
+    failures = subprocess.run(["faillock", "--dir", tally, "--user", COUNTED], capture_output=True, check=True)
+    assert failures.stdout.count(b" V\n") == 1
+    async with login(sshd, COUNTED) as (remote, _):
+        assert await who(remote) == "root"

@@ -1,0 +1,164 @@
+"""Resolve a host's settings with `ssh -G`, so that they mean what they mean to the operator's own `ssh`."""
+
+from __future__ import annotations
+
+import contextlib
+import logging
+import os
+import pwd
+import re
+import shutil
+import subprocess
+import tempfile
+import threading
+from collections.abc import Iterator, Sequence
+from functools import cache
+from pathlib import Path
+
+from asyncssh.config import SSHClientConfig
+
+from orchestrator.adapters.ssh.config import from_words, read_config
+from orchestrator.core.timeouts import SSH_CONFIG_S
+from orchestrator.errors import UsageError, program
+
+log = logging.getLogger(__name__)
+
+SYSTEM_CONFIG = Path("/etc/ssh/ssh_config")
+
+_ALWAYS = frozenset(("hostname", "port", "user"))
+_ONE_VALUE = _ALWAYS | {
+    *("addressfamily", "bindaddress", "casignaturealgorithms", "certificatefile", "ciphers", "connecttimeout"),
+    *("gssapiauthentication", "gssapidelegatecredentials", "hostkeyalgorithms", "hostkeyalias", "identitiesonly"),
+    *("identityagent", "identityfile", "kbdinteractiveauthentication", "kexalgorithms", "macs"),
+    *("passwordauthentication", "preferredauthentications", "proxycommand", "proxyjump", "proxyusefdpass"),
+    *("pubkeyauthentication", "sendenv", "tcpkeepalive", "hostbasedauthentication", "enablesshkeysign"),
+}
+"""Options of which `ssh -G` prints one unquoted value per line."""
+
+_Dump = dict[str, list[str]]
+_Query = tuple[tuple[str, ...], str, str | None, int | None]
+
+
+class Resolver:
+    """Resolves each login once, also if many threads ask for the same bastion."""
+
+    def __init__(self) -> None:
+        self._locks: dict[_Query, threading.Lock] = {}
+        self._settings: dict[_Query, SSHClientConfig] = {}
+
+    def settings(self, configs: tuple[str, ...], address: str, user: str | None, port: int | None) -> SSHClientConfig:
+        """Return the settings for one login. Raises UsageError, ConfigParseError or OSError."""
+        query = (configs, address, user, port)
+        with self._locks.setdefault(query, threading.Lock()):
+            if query not in self._settings:
+                self._settings[query] = _ask_ssh(*query) or read_config(*query)
+            return self._settings[query]
+
+
+def default_configs() -> tuple[str, ...]:
+    """Return the ssh_config files that count if the inventory names none."""
+    return tuple(str(path) for path in (Path("~/.ssh/config").expanduser(), SYSTEM_CONFIG) if path.is_file())
+
+
+def _ask_ssh(configs: tuple[str, ...], address: str, user: str | None, port: int | None) -> SSHClientConfig | None:
+    """Return the settings according to OpenSSH; None if it is missing or rejects the files, as it does for a BOM."""
+    ssh = shutil.which("ssh")
+    if ssh is None or not configs:
+        return None
+    login = [*(("-l", user) if user else ()), *(("-p", str(port)) if port else ())]
+    with _config_options(configs) as options:
+        dump = _dump([ssh, "-G", "-T", *options, *login, "--", address])
+    if not dump.keys() >= _ALWAYS:
+        return None
+    # `ssh -G` prints its defaults as if they were settings. Ours are better: see the ciphers in connection.py.
+    defaults = _defaults(ssh)
+    chosen = {name: values for name, values in dump.items() if name in _ALWAYS or values != defaults.get(name)}
+    return from_words(address, _words(chosen))
+
+
+@cache
+def _defaults(ssh: str) -> _Dump:
+    return _dump([ssh, "-G", "-T", "-F", os.devnull, "localhost"])
+
+
+@contextlib.contextmanager
+def _config_options(configs: tuple[str, ...]) -> Iterator[tuple[str, ...]]:
+    """Yield the options that make `ssh` read these files. Left alone, it ignores $HOME and asks the user database."""
+    if configs == default_configs() and Path.home() == _account_home():
+        yield ()
+    elif len(configs) == 1:
+        yield ("-F", configs[0])
+    else:
+        with tempfile.NamedTemporaryFile("w", encoding="utf-8", prefix="orchestrator-") as file:
+            file.writelines(f'Include "{path}"\n' for path in configs)
+            file.flush()
+            yield ("-F", file.name)
+
+
+def _account_home() -> Path:
+    try:
+        return Path(pwd.getpwuid(os.getuid()).pw_dir)
+    except KeyError:
+        return Path.home()
+
+
+def _dump(argv: Sequence[str]) -> _Dump:
+    """Run `ssh -G` and return the values of each option; nothing if it fails. Raises UsageError if it hangs."""
+    # Not a pipe: a `Match exec` may leave a daemon behind that keeps stderr open.
+    with tempfile.TemporaryFile() as stderr:
+        try:
+            result = subprocess.run(
+                argv, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=stderr, timeout=SSH_CONFIG_S, check=False
+            )
+        except subprocess.TimeoutExpired as error:
+            raise UsageError(
+                f"`ssh -G {argv[-1]}` took longer than {SSH_CONFIG_S:g} s; a `Match exec` or the name lookup of"
+                " CanonicalizeHostname in the ssh_config hangs",
+                program("ssh", "-v", "-G", argv[-1]),
+            ) from error
+        except OSError as error:
+            log.warning("cannot run %s, so the built-in parser reads the ssh_config: %s", argv[0], error)
+            return {}
+        if result.returncode != 0:
+            stderr.seek(0)
+            log.warning("`ssh -G %s` failed, so the built-in parser reads its files: %r", argv[-1], stderr.read(1000))
+            return {}
+    dump: _Dump = {}
+    for line in os.fsdecode(result.stdout).split("\n"):
+        name, _, value = line.partition(" ")
+        dump.setdefault(name.lower(), []).append(value)
+    return dump
+
+
+def _words(dump: _Dump) -> Iterator[tuple[str, list[str]]]:
+    """Yield the options that affect our connection, each with its arguments."""
+    for name, values in dump.items():
+        if name in _ONE_VALUE:
+            yield from ((name, [value]) for value in values)
+        elif name == "setenv":
+            yield name, values
+        elif name == "rekeylimit":
+            size, _, time = values[0].partition(" ")
+            yield name, ["default" if size == "0" else size, *([] if time == "0" else [time])]
+        elif name == "globalknownhostsfile":
+            yield name, _split_paths(values[0])
+        elif name == "userknownhostsfile":
+            yield name, [path for printed in _split_paths(values[0]) for path in _in_both_homes(printed)]
+
+
+def _split_paths(text: str) -> list[str]:
+    """Split a list of paths. `ssh -G` does not quote those with spaces, so the files that exist decide."""
+    paths: list[str] = []
+    for piece in re.split(r" (?=[/~])", text):
+        words = piece.split(" ")
+        is_several = not Path(piece).exists() and any(Path(word).is_file() for word in words)
+        paths += words if is_several else [piece]
+    return paths
+
+
+def _in_both_homes(path: str) -> list[str]:
+    """Return a path, preceded by its counterpart below $HOME if `ssh` has expanded `~` to another directory."""
+    home = _account_home()
+    if home == Path.home() or not Path(path).is_relative_to(home):
+        return [path]
+    return [str(Path.home() / Path(path).relative_to(home)), path]

@@ -1,0 +1,80 @@
+"""A ProxyCommand of the ssh_config. asyncssh would run it without a shell, and mix its stderr into the SSH stream."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import os
+import signal
+import socket
+import subprocess
+import tempfile
+import threading
+
+_EXIT_S = 1.0
+"""How long a command may take to exit after its connection has closed."""
+_STDERR_BYTES = 1000
+
+
+class Proxy:
+    """One running ProxyCommand. Raises OSError if the shell cannot be started."""
+
+    def __init__(self, command: str) -> None:
+        with contextlib.ExitStack() as cleanup:
+            # A file never blocks the command, as an unread pipe would.
+            self._stderr = cleanup.enter_context(tempfile.TemporaryFile())
+            self._socket, theirs = socket.socketpair()
+            cleanup.enter_context(self._socket)
+            with theirs:
+                self._process = subprocess.Popen(
+                    (os.environ.get("SHELL") or "/bin/sh", "-c", f"exec {command}"),
+                    stdin=theirs.fileno(),
+                    stdout=theirs.fileno(),
+                    stderr=self._stderr,
+                    start_new_session=True,  # after Ctrl-C, a run needs its connections to stop in order
+                )
+            self._cleanup = cleanup.pop_all()
+
+    async def connect(self, *, passes_socket: bool) -> socket.socket:
+        """Return a socket to sshd, which the caller owns. ``passes_socket`` is ProxyUseFdpass. Raises OSError."""
+        if not passes_socket:
+            return socket.socket(fileno=self._socket.detach())
+        loop, readable = asyncio.get_running_loop(), asyncio.Event()
+        loop.add_reader(self._socket, readable.set)
+        try:
+            await readable.wait()
+        finally:
+            loop.remove_reader(self._socket)
+        descriptors = socket.recv_fds(self._socket, 1, 1)[1]
+        if not descriptors:
+            raise ConnectionError("no socket was passed, despite ProxyUseFdpass")
+        return socket.socket(fileno=descriptors[0])
+
+    async def explain(self, why: str) -> str:
+        """Return why a connection failed, with the end of the command's stderr."""
+        with contextlib.suppress(subprocess.TimeoutExpired):
+            await asyncio.to_thread(self._process.wait, _EXIT_S)
+        descriptor = self._stderr.fileno()
+        tail = os.pread(descriptor, _STDERR_BYTES, max(0, os.fstat(descriptor).st_size - _STDERR_BYTES))
+        printable = "".join(char if char.isprintable() else " " for char in tail.decode("utf-8", "replace"))
+        stderr = " ".join(printable.split())
+        if code := self._process.returncode:
+            return f"ProxyCommand failed with exit status {code}: {stderr or why}"
+        return f"{why}; ProxyCommand printed: {stderr}" if stderr else f"{why} (through a ProxyCommand)"
+
+    def stop(self) -> None:
+        """Stop the command and its children, without waiting for them."""
+        self._cleanup.close()
+        self._signal(signal.SIGTERM)
+        threading.Thread(target=self._reap, name="proxy").start()
+
+    def _reap(self) -> None:
+        try:
+            self._process.wait(_EXIT_S)
+        except subprocess.TimeoutExpired:
+            self._signal(signal.SIGKILL)
+            self._process.wait()
+
+    def _signal(self, number: signal.Signals) -> None:
+        with contextlib.suppress(ProcessLookupError, PermissionError):  # macOS answers EPERM for a group of zombies
+            os.killpg(self._process.pid, number)

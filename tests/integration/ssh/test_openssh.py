@@ -1,0 +1,274 @@
+"""The same ssh_config through the real `ssh`, through `ssh -G` and asyncssh, and through the built-in parser."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import re
+import resource
+import shutil
+import subprocess
+import sys
+from collections.abc import Iterator
+from dataclasses import dataclass
+from pathlib import Path
+
+import pytest
+
+from orchestrator.adapters.ssh import openssh
+from orchestrator.adapters.ssh.connection import Line, NoAnswerError, Patience
+from orchestrator.adapters.ssh.fleet import MOST_LOOKUPS, Fleet
+from orchestrator.adapters.ssh.route import Endpoint, route
+from orchestrator.errors import UsageError
+from tests.integration.ssh.conftest import TEXTS, host, inventory
+from tests.integration.ssh.sshd import Sshd, free_port, login_name, make_key
+
+PATIENT = Patience(connect_timeout_s=30, connect_tries=1)
+NETCAT = """
+import os, select, socket, sys
+peer = socket.create_connection(("127.0.0.1", int(sys.argv[1])))
+if sys.argv[2:]:
+    sys.exit(socket.send_fds(socket.socket(fileno=1), [b"x"], [peer.fileno()]) - 1)
+while True:
+    for source in select.select([0, peer.fileno()], [], [])[0]:
+        data = os.read(source, 65536) or sys.exit()
+        os.write(1 if source else peer.fileno(), data)
+        os.write(2, b"noise on stderr")
+"""
+BASE = """
+Host m1 gate
+HostName 127.0.0.1
+Host *
+Port {port}
+UserKnownHostsFile "{dir}/known hosts"
+GlobalKnownHostsFile /dev/null
+IdentityAgent none
+"""
+
+
+@dataclass
+class Laptop:
+    """An operator's files and agent. The agent holds seven wrong keys before the right ones, which have no file."""
+
+    directory: Path
+    server: Sshd
+
+    def fill(self, text: str) -> str:
+        netcat = f"{sys.executable} -IS {self.directory}/netcat.py"
+        return text.format(dir=self.directory, port=self.server.port, key=self.server.key, nc=netcat)
+
+    def config(self, lines: str) -> Path:
+        path = self.directory / "config"
+        path.write_bytes(self.fill(lines + BASE).encode())
+        return path
+
+    def ssh(self, config: Path, address: str = "m1") -> str | None:
+        """Return the key with which `ssh` logs in; None if it cannot."""
+        start = len(self.server.log)
+        argv = ["ssh", "-F", str(config), "-o", "BatchMode=yes", address, "true"]
+        result = subprocess.run(argv, stdin=subprocess.DEVNULL, capture_output=True, check=False)
+        return self._accepted(start) if result.returncode == 0 else None
+
+    def endpoint(self, config: Path, address: str = "m1") -> Endpoint:
+        unset = {"port": None, "user": None, "key": None, "known_hosts": ()}
+        master = host(self.server, config=str(config), **unset).model_copy(update={"address": address})
+        return route(master, inventory(master))
+
+    async def log_in(self, endpoint: Endpoint, patience: Patience = PATIENT) -> str:
+        """Return the key with which we log in. Raises NoAnswerError."""
+        start = len(self.server.log)
+        via = Line(endpoint.via, None, patience) if endpoint.via else None
+        line = Line(endpoint, via, patience)
+        try:
+            await (await line.connection()).run("true", check=True)
+        finally:
+            await line.close()
+            if via:
+                await via.close()
+        return self._accepted(start)
+
+    def _accepted(self, start: int) -> str:
+        return " via ".join(re.findall(r"Accepted publickey .* ssh2: (\S+ \S+)", self.server.log[start:]))
+
+
+@pytest.fixture(scope="module")
+def laptop(public_folder: Path) -> Iterator[Laptop]:
+    directory = public_folder / "laptop"
+    server = Sshd.make(directory)
+    (directory / "netcat.py").write_text(NETCAT)
+    host_key = (directory / "host_key.pub").read_text()
+    (directory / "known hosts").write_text(f"[127.0.0.1]:{server.port},alias {host_key}")
+    held = [*(f"wrong-{number}" for number in range(7)), "held", "vault", "vault-rsa"]
+    public = {name: make_key(directory / name, kind="rsa" if "rsa" in name else "ed25519") for name in held}
+    make_key(directory / "signed")
+    with (directory / "authorized_keys").open("a") as keys:
+        keys.write(f"{public['held']}cert-authority {make_key(directory / 'ca')}")
+    with subprocess.Popen(["ssh-agent", "-D", "-a", str(directory / "agent")], stdout=subprocess.PIPE) as agent:
+        try:
+            assert agent.stdout and agent.stdout.readline()
+            environment = os.environ | {"SSH_AUTH_SOCK": str(directory / "agent")}
+            subprocess.run(["ssh-add", "-q", *held], cwd=directory, env=environment, check=True)
+            sign = ["ssh-keygen", "-q", "-s", "ca", "-I", "test", "-n", login_name()]
+            subprocess.run([*sign, "vault.pub", "vault-rsa.pub", "signed.pub"], cwd=directory, check=True)
+            for name in held:
+                (directory / name).unlink()
+            shutil.copy(server.key, directory / "id-127.0.0.1-m1")
+            yield Laptop(directory, server)
+        finally:
+            agent.terminate()
+            server.stop()
+
+
+@pytest.fixture(autouse=True)
+def _environment(laptop: Laptop, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    monkeypatch.setenv("HOME", str(tmp_path))
+    monkeypatch.setenv("SHELL", "/bin/sh")
+    monkeypatch.setenv("MY_AGENT", str(laptop.directory / "agent"))
+    monkeypatch.delenv("SSH_AUTH_SOCK", raising=False)
+
+
+AGENT = "IdentityAgent {dir}/agent\n"
+KEY = "IdentityFile {key}\n"
+LOGINS = {
+    "public key file": AGENT + "IdentityFile {dir}/held.pub",
+    "public key file only": AGENT + "IdentityFile {dir}/held.pub\nIdentitiesOnly yes",
+    "agent in a variable": "IdentityAgent $MY_AGENT\nIdentityFile {dir}/held",
+    "named key before the agent's": AGENT + "IdentityFile {dir}/held",
+    "certificate for the agent's key": AGENT + "IdentityFile {dir}/vault\nCertificateFile {dir}/vault-cert.pub",
+    "certificate beside the agent's RSA key": AGENT + "IdentityFile {dir}/vault-rsa\nIdentitiesOnly yes",
+    "certificate beside a key file": "IdentityFile {dir}/signed",
+    "tokens": "IdentityFile {dir}/id-%h-%n",
+    "shell syntax in a proxy": KEY + "ProxyCommand={nc} $(printf '%%s' \"${{UNSET:-%p}}\") # it's a comment",
+    "proxy that passes its socket": KEY + "ProxyUseFdpass yes\nProxyCommand {nc} %p pass",
+    "proxy before jump": KEY + "Host m1\nProxyCommand {nc} %p\nProxyJump gate",
+    "jump before proxy": KEY + "Host m1\nProxyJump gate\nProxyCommand false",
+    "no proxy before jump": KEY + "Host m1\nProxyCommand none\nProxyJump gate",
+    "jump behind a proxy": KEY + "Host m1\nProxyJump gate\nHost gate\nProxyCommand {nc} %p",
+    "alias and algorithms": KEY + "HostKeyAlias ALIAS\nHostKeyAlgorithms +ssh-rsa\nMACs -*sha1*\nRekeyLimit 1G",
+    "CRLF and accents": "# J\u00f6rg's\u2028Port 1\r\n\tidentityfile = {key}\r\nSetEnv A=b C=d\r",
+}
+REFUSALS = {
+    "no agent": "IdentityFile {dir}/held.pub",
+    "only another key": AGENT + "IdentityFile {dir}/wrong-0.pub\nIdentitiesOnly yes",
+    "other host key type": KEY + "HostKeyAlgorithms ecdsa-sha2-nistp256",
+}
+
+
+def both_ways(laptop: Laptop, config: Path, monkeypatch: pytest.MonkeyPatch) -> list[Endpoint]:
+    """Return the route according to `ssh -G` alone, and the one on a laptop without OpenSSH."""
+    with monkeypatch.context() as patch:
+        patch.delattr(openssh, "read_config")
+        resolved = laptop.endpoint(config)
+    with monkeypatch.context() as patch:
+        patch.setenv("PATH", "/nonexistent")
+        return [resolved, laptop.endpoint(config)]
+
+
+@pytest.mark.parametrize("case", LOGINS)
+async def test_login_is_that_of_ssh(laptop: Laptop, case: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    config = laptop.config(LOGINS[case])
+    expected = laptop.ssh(config)
+    assert expected
+    for endpoint in both_ways(laptop, config, monkeypatch):
+        assert await laptop.log_in(endpoint) == expected
+
+
+@pytest.mark.parametrize("case", REFUSALS)
+async def test_refusal_is_that_of_ssh(laptop: Laptop, case: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    config = laptop.config(REFUSALS[case])
+    assert laptop.ssh(config) is None
+    for endpoint in both_ways(laptop, config, monkeypatch):
+        with pytest.raises(NoAnswerError):
+            await laptop.log_in(endpoint)
+
+
+async def test_canonical_name_selects_its_settings(laptop: Laptop) -> None:
+    """OpenSSH canonicalizes the address 127.1 without a name server."""
+    config = laptop.config("CanonicalizeHostname yes\nHost 127.0.0.1\n" + KEY)
+    assert await laptop.log_in(laptop.endpoint(config, "127.1")) == laptop.ssh(config, "127.1")
+
+
+async def test_named_key_file_comes_before_a_full_agent(laptop: Laptop) -> None:
+    assert await laptop.log_in(laptop.endpoint(laptop.config(AGENT + KEY)))
+
+
+@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
+async def test_config_with_a_bom_is_read(laptop: Laptop, encoding: str) -> None:
+    config = laptop.config(KEY)
+    config.write_text(config.read_text(), encoding, newline="\r\n")
+    assert await laptop.log_in(laptop.endpoint(config))
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "{entry}\n@revoked * {key} gestohlen, J\u00f6rg\n",
+        "@revoked *\t{key}\r\n{entry} caf\u00e9\r\n",
+        "127.0.0.1 {key}\n@revoked {entry}\n",
+    ],
+)
+async def test_revoked_key_is_refused_as_by_ssh(laptop: Laptop, tmp_path: Path, text: str) -> None:
+    key = " ".join((laptop.directory / "host_key.pub").read_text().split()[:2])
+    (tmp_path / "known").write_bytes(text.format(key=key, entry=f"[127.0.0.1]:{laptop.server.port} {key}").encode())
+    config = laptop.config(f"{KEY}UserKnownHostsFile {tmp_path}/known")
+    assert laptop.ssh(config) is None
+    with pytest.raises(NoAnswerError, match="host key revoked"):
+        await laptop.log_in(laptop.endpoint(config))
+
+
+async def test_stderr_of_a_proxy_is_in_the_error(laptop: Laptop) -> None:
+    config = laptop.config("ProxyCommand sh -c 'printf \"Token has\\nexpired\\033\\n\" >&2; exit 255'")
+    with pytest.raises(NoAnswerError, match=r"ProxyCommand failed with exit status 255: Token has expired$"):
+        await laptop.log_in(laptop.endpoint(config))
+
+
+async def test_hanging_proxy_is_stopped_with_its_children(laptop: Laptop, tmp_path: Path) -> None:
+    os.mkfifo(tmp_path / "alive")
+    config = laptop.config(f"ProxyCommand sh -c 'sleep 600 3>{tmp_path}/alive & wait'")
+    login = asyncio.create_task(laptop.log_in(laptop.endpoint(config)))
+    with await asyncio.to_thread((tmp_path / "alive").open) as alive:
+        login.cancel()
+        assert await asyncio.to_thread(alive.read) == ""
+
+
+def test_name_with_shell_syntax_never_reaches_a_proxy(laptop: Laptop) -> None:
+    with pytest.raises(UsageError, match="a shell would interpret"):
+        laptop.endpoint(laptop.config("HostName a;b\nProxyCommand false %h"))
+
+
+async def test_connect_timeout_extends_the_login(laptop: Laptop) -> None:
+    endpoint = laptop.endpoint(laptop.config(KEY + "ConnectTimeout 1m"))
+    assert await laptop.log_in(endpoint, Patience(connect_timeout_s=1e-6))
+
+
+async def test_unknown_host_behind_a_proxy_is_added_with_ssh(laptop: Laptop, tmp_path: Path) -> None:
+    config = laptop.config(f"{KEY}UserKnownHostsFile {tmp_path}/known\nProxyCommand {{nc}} %p")
+    with pytest.raises(NoAnswerError, match="then add it: ssh -F") as refusal:
+        await laptop.log_in(laptop.endpoint(config))
+    command = refusal.value.detail.partition("then add it: ")[2].replace("Checking=ask", "Checking=accept-new")
+    subprocess.run(["sh", "-c", command], stdin=subprocess.DEVNULL, capture_output=True, check=True)
+    assert await laptop.log_in(laptop.endpoint(config))
+
+
+async def test_lookups_are_concurrent_and_bounded(laptop: Laptop, tmp_path: Path) -> None:
+    marks, probe = tmp_path / "marks", tmp_path / "probe"
+    probe.write_text(
+        f"echo 1 >>{marks}; until [ $(wc -l <{marks}) -ge {MOST_LOOKUPS} ]; do sleep 0.05; done; echo -1 >>{marks}"
+    )
+    config, port = laptop.config(f'HostName 127.0.0.1\nMatch exec "sh {probe}"'), free_port()
+    hosts = [host(laptop.server, name=f"m{n}", address=f"m{n}", port=port, config=str(config)) for n in range(12)]
+    async with Fleet(inventory(*hosts), TEXTS, None, patience=PATIENT) as fleet:
+        await fleet.open([master.name for master in hosts])
+    steps = [int(mark) for mark in marks.read_text().split()]
+    assert steps.count(1) == len(hosts)
+    assert max(sum(steps[:end]) for end in range(len(steps))) == MOST_LOOKUPS
+
+
+async def test_open_files_limit_is_raised(laptop: Laptop) -> None:
+    limits = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (256, limits[1]))
+    try:
+        async with Fleet(inventory(host(laptop.server)), TEXTS, None):
+            assert resource.getrlimit(resource.RLIMIT_NOFILE)[0] >= min(4096, limits[1])
+    finally:
+        resource.setrlimit(resource.RLIMIT_NOFILE, limits)

@@ -1,0 +1,42 @@
+"""Which hosts get a sudo password before it is known to be right."""
+
+from __future__ import annotations
+
+import asyncio
+from functools import partial
+
+import pytest
+
+from orchestrator.adapters.ssh.connection import NoAnswerError
+from orchestrator.adapters.ssh.passwords import PasswordGate, WrongPasswordError
+from orchestrator.core.model.outcome import Failure
+
+
+@pytest.mark.parametrize(
+    ("passwords", "sent", "accepted"),
+    [
+        ({"a": "wrong", "b": "wrong", "c": "wrong"}, "a", ""),
+        ({"a": "right", "b": "right", "c": "right"}, "abc", "abc"),
+        ({"a": "wrong", "b": "right", "c": "wrong"}, "ab", "b"),
+        ({"down": "right", "b": "right"}, "downb", "b"),
+    ],
+)
+async def test_wrong_password_reaches_one_host(passwords: dict[str, str], sent: str, accepted: str) -> None:
+    tried: list[str] = []
+
+    async def ask(host: str) -> str:
+        return passwords[host]
+
+    async def attempt(host: str, password: str) -> None:
+        tried.append(host)
+        await asyncio.sleep(0)
+        if host == "down":
+            raise NoAnswerError(Failure.UNREACHABLE, host)
+        if password != "right":
+            raise WrongPasswordError(host)
+
+    gate = PasswordGate(ask)
+    logins = (gate.authenticate(host, "ops", partial(attempt, host)) for host in passwords)
+    errors = await asyncio.gather(*logins, return_exceptions=True)
+    assert "".join(tried) == sent
+    assert "".join(host for host, error in zip(passwords, errors, strict=True) if error is None) == accepted
