@@ -11,6 +11,8 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from pathlib import Path
 from typing import IO, Any, TypeVar
 
+from orchestrator.adapters.stores.text_files import decode_text
+from orchestrator.core.text import listed
 from orchestrator.errors import UsageError, program
 
 MARKS = (b"age-encryption.org/", b"-----BEGIN AGE ENCRYPTED FILE-----")
@@ -19,6 +21,8 @@ _SECRET = "AGE-SECRET-KEY-"  # noqa: S105 - how every secret key begins
 _PUBLIC = ("age1", "ssh-")
 _KEY = re.compile(r"(age1[0-9a-z]+|ssh-[0-9a-z]+ [A-Za-z0-9+/]+={0,2})(?=\s|$)")
 """A public key, without the comment that follows one of SSH."""
+_PEM = re.compile(r"-----BEGIN [A-Z ]+-----")
+_KEY_FILE_BYTES_MAX = 1 << 20
 T = TypeVar("T")
 
 
@@ -37,14 +41,15 @@ def _public_keys(given: Iterable[str]) -> Iterator[tuple[str, str]]:
     """Yield each key, and where it was found."""
     for word in given:
         is_key = word.startswith((*_PUBLIC, _SECRET))
-        where = "--encrypt-to" if is_key else word
-        lines = [word] if is_key else _lines(Path(word).expanduser())
+        lines = {0: word} if is_key else _lines(Path(word).expanduser())
         if not lines:
             raise UsageError(f"{word} has no recipient (expected age1... or ssh-... in each line)")
-        for line in lines:
+        # No line is skipped: a recipient that is left out could not read the backup.
+        for number, line in lines.items():
+            where = "--encrypt-to" if is_key else f"{word}, line {number},"
             if line.startswith(_SECRET):
                 raise UsageError(f"{where} has a secret key: use its public key, which `age-keygen -y` prints")
-            if not (key := _KEY.match(line)):
+            if not (key := _KEY.match(" ".join(line.split()))):
                 raise _invalid(where)
             yield key[0], where
 
@@ -90,11 +95,11 @@ def decrypt_bytes(content: bytes, identity: Path, name: str) -> bytes:
 
 def _decrypt(found: IO[bytes], made: IO[bytes], identity: Path, name: str) -> None:
     pyrage = _library()
-    identities = list(_identities(pyrage, identity))
+    identities, skipped = _identities(pyrage, identity)
     try:
         _convert(pyrage.decrypt_io, found, made, identities)
     except pyrage.DecryptError as error:
-        raise UsageError(f"{name} cannot be decrypted with {identity}: {str(error).lower()}") from error
+        raise UsageError(f"{name} cannot be decrypted with {identity}: {str(error).lower()}{skipped}") from error
 
 
 def _convert(work: Callable[..., None], found: IO[bytes], made: IO[bytes], keys: Sequence[Any]) -> None:
@@ -130,28 +135,49 @@ class _Watched:
             raise
 
 
-def _identities(pyrage: Any, path: Path) -> Iterator[Any]:
-    try:
-        lines = _lines(path)
-        if not lines:
-            raise UsageError(f"{path} has no secret key")
-        if lines[0].startswith("-----BEGIN"):
-            yield pyrage.ssh.Identity.from_buffer(path.read_bytes())
-            return
-        for line in lines:
-            yield pyrage.x25519.Identity.from_str(line)
-    except (OSError, pyrage.IdentityError) as error:
-        raise UsageError(f"{path} is not a file of secret keys of age or SSH, without a passphrase") from error
+def _identities(pyrage: Any, path: Path) -> tuple[list[Any], str]:
+    """Return the usable secret keys of a file, and a remark for messages about the lines that were skipped."""
+    identities, unusable = [], []
+    for number, entry in _entries(_lines(path)):
+        try:
+            if _PEM.match(entry):
+                identities.append(pyrage.ssh.Identity.from_buffer(entry.encode()))
+            else:
+                identities.append(pyrage.x25519.Identity.from_str(entry))
+        except pyrage.IdentityError:
+            unusable.append(f"line {number}")
+    remark = "plugin and post-quantum keys, and keys with a passphrase, are not supported"
+    skipped = f"; skipped {listed(unusable)}: {remark}" if unusable else ""
+    if not identities:
+        raise UsageError(f"{path} has no secret key of age or SSH{skipped}")
+    return identities, skipped
 
 
-def _lines(path: Path) -> list[str]:
-    """The lines of a file of keys, without comments. Raises UsageError."""
+def _entries(lines: dict[int, str]) -> Iterator[tuple[int, str]]:
+    """Yield each line, or each PEM block as a whole, with the number of its first line."""
+    remaining = iter(lines.items())
+    for number, line in remaining:
+        block = [line]
+        if _PEM.match(line):
+            for _, following in remaining:
+                block.append(following)
+                if following.startswith("-----END"):
+                    break
+            block.append("")
+        yield number, "\n".join(block)
+
+
+def _lines(path: Path) -> dict[int, str]:
+    """Return the lines of a file of keys by number, without comments. Raises UsageError."""
     try:
-        texts = [line.strip() for line in path.read_text(encoding="utf-8").splitlines()]
-    except (OSError, UnicodeDecodeError) as error:
-        why = error.strerror if isinstance(error, OSError) else "not a text file"
-        raise UsageError(f"cannot read the keys in {path}: {why}", program("ls", "-l", str(path))) from error
-    return [text for text in texts if text and not text.startswith("#")]
+        with path.open("rb") as file:
+            content = file.read(_KEY_FILE_BYTES_MAX + 1)
+    except OSError as error:
+        raise UsageError(f"cannot read the keys in {path}: {error.strerror}", program("ls", "-l", str(path))) from error
+    if len(content) > _KEY_FILE_BYTES_MAX:
+        raise UsageError(f"{path} is not a file of keys: it is larger than 1 MiB", program("ls", "-l", str(path)))
+    lines = enumerate((line.strip() for line in decode_text(content).splitlines()), 1)
+    return {number: line for number, line in lines if line and not line.startswith("#")}
 
 
 def _library() -> Any:

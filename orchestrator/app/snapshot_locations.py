@@ -18,6 +18,7 @@ from orchestrator.adapters.stores.folder import BackupFolder, LocalSnapshot
 from orchestrator.adapters.stores.master import MasterSnapshot
 from orchestrator.adapters.stores.packed import decrypt, unpack
 from orchestrator.adapters.stores.spool import Spool, passing_spool
+from orchestrator.app.checksums import verify_checksum, verify_local_checksum
 from orchestrator.app.located import LAPTOP, Located, in_place
 from orchestrator.core.snapshots.locations import IDENTITY, Destination, Local, Location, Objects, OnHost, Sftp
 from orchestrator.errors import OrchestratorError, UsageError, ours, program
@@ -50,7 +51,16 @@ async def open_location(location: Location, cluster: Cluster | None = None) -> A
     """The snapshot there. Raises OrchestratorError."""
     if isinstance(location, Local):
         yield LocalSnapshot(Path(location.path))
-    elif isinstance(location, OnHost):
+    else:
+        async with _open_remote(location, cluster) as stored:
+            yield stored
+
+
+@contextlib.asynccontextmanager
+async def _open_remote(
+    location: OnHost | Sftp | Objects, cluster: Cluster | None
+) -> AsyncIterator[MasterSnapshot | SftpFiles | ObjectFiles]:
+    if isinstance(location, OnHost):
         yield MasterSnapshot(master_of(location, cluster), location.path, cluster.scripts if cluster else {})
     else:
         async with open_away(location) as files:
@@ -88,13 +98,15 @@ async def fetch(location: Location, spool: Spool | None, reporter: Reporter, clu
         return await _fetch_local(location, spool, reporter)
     assert spool is not None
     reporter.note(f"reading {location}: copied to this laptop once, and deleted afterwards")
-    async with open_location(location, cluster) as stored:
+    async with _open_remote(location, cluster) as stored:
         name, size_bytes = posixpath.basename(str(location)), await stored.size_bytes()
         if why := spool.why_no_room(size_bytes):
             raise UsageError(f"cannot copy {location}: {why}; set TMPDIR to a folder on a larger disk")
         moved = partial(_moved, reporter, size_bytes)
-        await spool.receive(name, stored.chunks(), moved, size_bytes)
+        checksums = await stored.checksums()
+        sha256 = await spool.receive(name, stored.chunks(), moved, size_bytes)
         facts = await stored.facts()
+    verify_checksum(str(location), checksums, lambda: sha256, reporter)
     if is_plain(str(spool.part(name))):
         origin = location if isinstance(location, OnHost) else None
         return Located(spool.part(name), str(location), origin, facts)
@@ -108,6 +120,8 @@ def _moved(reporter: Reporter, size_bytes: int, done_bytes: int) -> None:
 
 
 async def _fetch_local(location: Local, spool: Spool | None, reporter: Reporter) -> Located:
+    if location.path != STDIN and os.path.isfile(location.path):  # noqa: PTH113, ASYNC240 - a pipe can be read once
+        verify_local_checksum(Path(location.path), reporter)
     if found := in_place(location):
         return replace(found, facts=await LocalSnapshot(found.path).facts())
     assert spool is not None

@@ -101,6 +101,7 @@ def read_alone(snapshot: str, inventory: Path | None, *, quiet: bool) -> Iterato
     be interrupted like reading a local file."""
     from orchestrator.adapters.screen.reporters import make_reporter
     from orchestrator.adapters.stores.first_bytes import refuse_missing
+    from orchestrator.app.checksums import verify_local_checksum
     from orchestrator.app.located import database_of, in_place, under_its_name
     from orchestrator.core.snapshots.locations import Local, OnHost, parse_location
 
@@ -115,6 +116,8 @@ def read_alone(snapshot: str, inventory: Path | None, *, quiet: bool) -> Iterato
         make_reporter(quiet=quiet) as reporter,
         under_its_name(source),
     ):
+        if found:
+            verify_local_checksum(found.path, reporter)
         yield source, reporter
 
 

@@ -10,6 +10,8 @@ from orchestrator.etcd.meta import read_metas
 
 STDIN = "-"
 GZIP, ZSTANDARD, BZIP2, XZ = b"\x1f\x8b", b"\x28\xb5\x2f\xfd", b"BZh", b"\xfd7zXZ\x00"
+ZSTANDARD_SKIPPABLE = tuple(bytes((first, 0x2A, 0x4D, 0x18)) for first in range(0x50, 0x60))
+"""A zstd file may begin with a skippable frame, as those of pzstd do (RFC 8878, 3.1.2)."""
 ZIP, TAR, TAR_AT = b"PK\x03\x04", b"ustar", 257
 HEAD_BYTES = 64 << 10
 """Enough for both meta pages of a database, which are 4 KiB each on most machines."""
@@ -61,4 +63,5 @@ def is_plain(path: str) -> bool:
 
 def is_packed(head: bytes) -> bool:
     """Whether a file that begins like this is compressed, encrypted or an archive."""
-    return head.startswith((GZIP, ZSTANDARD, BZIP2, XZ, ZIP, *age.MARKS)) or head[TAR_AT:].startswith(TAR)
+    marks = (GZIP, ZSTANDARD, *ZSTANDARD_SKIPPABLE, BZIP2, XZ, ZIP, *age.MARKS)
+    return head.startswith(marks) or head[TAR_AT:].startswith(TAR)

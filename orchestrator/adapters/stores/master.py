@@ -7,6 +7,7 @@ from collections.abc import AsyncIterator, Mapping
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.outcome import Output
 from orchestrator.core.snapshots.backups import MOST_FACTS_BYTES, Kept, belongs, beside, kept
+from orchestrator.core.snapshots.checksums import CHECKSUM_ENDING, MOST_CHECKSUM_BYTES
 from orchestrator.core.text import whole_number
 from orchestrator.core.timeouts import HASH_S, LOOK_S
 from orchestrator.errors import OrchestratorError, UsageError, again
@@ -57,6 +58,15 @@ class MasterSnapshot:
         values: dict[str, str | tuple[str, ...]] = {"path": path, "bytes": str(MOST_FACTS_BYTES)}
         output = await self._look(Script(file="observe/head.sh", values=values, timeout_s=LOOK_S))
         return output.stdout if output.exit_code == 0 else b""
+
+    async def checksums(self) -> bytes | None:
+        """Return the checksum file beside the snapshot; None if there is none. Raises OrchestratorError."""
+        path = f"{self._path}{CHECKSUM_ENDING}"
+        values: dict[str, str | tuple[str, ...]] = {"path": path, "bytes": str(MOST_CHECKSUM_BYTES)}
+        output = await self._look(Script(file="observe/head.sh", values=values, timeout_s=LOOK_S))
+        if output.failure:
+            raise OrchestratorError(f"{self._remote.name}: cannot read {path}: {output.detail}", again())
+        return output.stdout if output.exit_code == 0 else None
 
     async def measure(self, *, hashed: bool = True) -> tuple[int, str]:
         """The size in bytes and, with ``hashed``, the sha256, as the host computes them. Raises HostError."""

@@ -9,14 +9,15 @@ from __future__ import annotations
 import contextlib
 import posixpath
 from collections.abc import AsyncIterator, Iterator
-from datetime import timedelta
+from functools import cached_property
 from pathlib import Path
 
 import obstore
 from obstore.exceptions import BaseError, PermissionDeniedError, UnauthenticatedError
-from obstore.store import ObjectStore, from_url
+from obstore.store import ObjectStore
 
-from orchestrator.adapters.stores.read_back import compare
+from orchestrator.adapters.stores.object_client import Limits, cause_of, download, open_client
+from orchestrator.adapters.stores.read_back import WrongContentError, compare, unverified
 from orchestrator.core.snapshots.backups import (
     FACTS_ENDING,
     MOST_FACTS_BYTES,
@@ -29,15 +30,16 @@ from orchestrator.core.snapshots.backups import (
     files_of,
     kept,
 )
+from orchestrator.core.snapshots.checksums import CHECKSUM_ENDING, MOST_CHECKSUM_BYTES
 from orchestrator.core.snapshots.locations import Objects
 from orchestrator.errors import LoginError, OrchestratorError, UsageError, again
 from orchestrator.etcd.snapshot import SnapshotFacts
 from orchestrator.ports import Progress
 
-_PIECE_BYTES = 8 << 20
-"""The part size of an upload: at most 10,000 parts are allowed."""
+_PIECE_BYTES = 5 << 20
+"""The part size of an upload, the smallest that S3 accepts: a cut repeats a whole part. 10,000 parts hold 48 GiB."""
 _AT_ONCE = 4
-_KEEP_TRYING = timedelta(seconds=60)
+_PART_RETRIES = 20
 _HOW = "docs/backup.md lists what the environment must hold"
 
 _METADATA = "169.254.169.254"
@@ -50,19 +52,24 @@ class ObjectFiles:
     Raises UsageError if the environment lacks a setting; all methods raise LoginError or OrchestratorError.
     """
 
-    def __init__(self, place: Objects) -> None:
+    def __init__(self, place: Objects, limits: Limits | None = None) -> None:
         self.link = str(place)
-        self._place = place
+        self._place, self._limits = place, limits or Limits()
         with self._translated_errors(f"cannot use {place}"):
-            self._store: ObjectStore = from_url(
-                f"{place.scheme}://{place.bucket}",
-                retry_config={"max_retries": 5, "retry_timeout": _KEEP_TRYING},
-            )
+            self._store = open_client(place, self._limits.stalled_s, self._limits.pause_s)
+
+    @cached_property
+    def _uploader(self) -> ObjectStore:
+        return open_client(self._place, self._limits.part_s, self._limits.pause_s, _PART_RETRIES)
+
+    @cached_property
+    def _downloader(self) -> ObjectStore:
+        return open_client(self._place, None, self._limits.pause_s)
 
     async def keep(self, name: str, part: Path, facts: BackupFacts, progress: Progress) -> str:
         """Upload the object, then its facts: an object exists only when it is whole, and counts only with its facts."""
         address = await self.add(f"{name}{facts.ending}", part, facts.file, progress)
-        with self._translated_errors(f"cannot keep {address}"):
+        with self._translated_errors(f"{address} is stored and verified, but its metadata cannot be written"):
             await obstore.put_async(self._store, self._key(f"{name}{FACTS_ENDING}"), facts_text(facts).encode())
         return address
 
@@ -71,12 +78,15 @@ class ObjectFiles:
         with self._translated_errors(f"cannot keep {address}"):
             await self._refuse_existing(key)
             pieces = _pieces(part, progress)
-            await obstore.put_async(self._store, key, pieces, chunk_size=_PIECE_BYTES, max_concurrency=_AT_ONCE)
-            try:
-                await compare(self._read(key), facts, self._place)
-            except BaseException:
+            await obstore.put_async(self._uploader, key, pieces, chunk_size=_PIECE_BYTES, max_concurrency=_AT_ONCE)
+        try:
+            await compare(self._read(key), facts, self._place)
+        except WrongContentError:
+            with self._translated_errors(f"{address} differs from the sent file, and cannot be removed"):
                 await obstore.delete_async(self._store, key)
-                raise
+            raise
+        except (BaseError, OSError) as error:
+            raise unverified(str(address), facts, cause_of(error)) from error
         return str(address)
 
     async def _refuse_existing(self, key: str) -> None:
@@ -127,10 +137,18 @@ class ObjectFiles:
                     return bytes(await (await obstore.get_async(self._store, key)).bytes_async())
         return b""
 
-    async def _read(self, key: str) -> AsyncIterator[bytes]:
-        found = await obstore.get_async(self._store, key)
-        async for piece in found.stream(min_chunk_size=1 << 20):
-            yield bytes(piece)
+    async def checksums(self) -> bytes | None:
+        """Return the checksum file beside the single object that the place names."""
+        key = f"{self._place.key}{CHECKSUM_ENDING}"
+        with self._translated_errors(f"cannot read {self._place}{CHECKSUM_ENDING}"):
+            try:
+                size_bytes = (await obstore.head_async(self._store, key))["size"]
+            except (FileNotFoundError, PermissionDeniedError):  # S3 denies a missing key to those who may not list
+                return None
+            return b"".join([piece async for piece in self._read(key)]) if size_bytes <= MOST_CHECKSUM_BYTES else b""
+
+    def _read(self, key: str) -> AsyncIterator[bytes]:
+        return download(self._downloader, key, self._limits)
 
     def _key(self, name: str) -> str:
         return posixpath.join(self._place.key, name)
@@ -140,13 +158,13 @@ class ObjectFiles:
         try:
             yield
         except FileNotFoundError as error:
-            raise UsageError(f"{what}: no such object") from error
+            raise UsageError(f"{what}: no such {'bucket' if 'NoSuchBucket' in str(error) else 'object'}") from error
         except (PermissionDeniedError, UnauthenticatedError) as error:
-            raise LoginError(f"{what}: the store refused: {_first_line(error)}; {_HOW}") from error
+            raise LoginError(f"{what}: the store refused: {cause_of(error)}; {_HOW}") from error
         except (BaseError, OSError) as error:
             if _METADATA in str(error):  # the last resort of the library, which finds no credentials elsewhere
                 raise LoginError(f"{what}: no credentials in the environment; {_HOW}") from error
-            raise OrchestratorError(f"{what}: {_first_line(error)}; {_HOW}", again()) from error
+            raise OrchestratorError(f"{what}: {cause_of(error)}", again()) from error
 
 
 async def _pieces(part: Path, progress: Progress) -> AsyncIterator[bytes]:
@@ -156,8 +174,3 @@ async def _pieces(part: Path, progress: Progress) -> AsyncIterator[bytes]:
             yield piece
             done += len(piece)
             progress(done)
-
-
-def _first_line(error: Exception) -> str:
-    """Return the first line of the library's error; the rest is its internal structure."""
-    return (str(error).strip() or type(error).__name__).splitlines()[0]

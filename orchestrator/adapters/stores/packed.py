@@ -17,7 +17,17 @@ from pathlib import Path
 from typing import IO, Any, cast
 
 from orchestrator.adapters import age
-from orchestrator.adapters.stores.first_bytes import BZIP2, GZIP, HEAD_BYTES, TAR, TAR_AT, XZ, ZIP, ZSTANDARD
+from orchestrator.adapters.stores.first_bytes import (
+    BZIP2,
+    GZIP,
+    HEAD_BYTES,
+    TAR,
+    TAR_AT,
+    XZ,
+    ZIP,
+    ZSTANDARD,
+    ZSTANDARD_SKIPPABLE,
+)
 from orchestrator.adapters.stores.spool import private_file, refused
 from orchestrator.adapters.zstandard import zstd
 from orchestrator.core.snapshots.backups import FileFacts, PackedFile
@@ -26,7 +36,7 @@ from orchestrator.etcd.meta import read_metas
 
 _COMPRESSIONS: dict[bytes, Callable[[Any], Any]] = {
     GZIP: lambda file: gzip.GzipFile(fileobj=file, mode="rb"),
-    ZSTANDARD: zstd.ZstdFile,
+    **dict.fromkeys((ZSTANDARD, *ZSTANDARD_SKIPPABLE), zstd.ZstdFile),
     BZIP2: bz2.BZ2File,
     XZ: lzma.LZMAFile,
 }

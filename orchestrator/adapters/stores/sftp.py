@@ -16,7 +16,7 @@ import asyncssh
 
 from orchestrator.adapters.ssh.connection import Line, NoAnswerError, Patience
 from orchestrator.adapters.ssh.route import Endpoint, named
-from orchestrator.adapters.stores.read_back import compare
+from orchestrator.adapters.stores.read_back import WrongContentError, compare, unverified
 from orchestrator.core.model.outcome import Failure
 from orchestrator.core.snapshots.backups import (
     FACTS_ENDING,
@@ -30,6 +30,7 @@ from orchestrator.core.snapshots.backups import (
     files_of,
     kept,
 )
+from orchestrator.core.snapshots.checksums import CHECKSUM_ENDING, MOST_CHECKSUM_BYTES
 from orchestrator.core.snapshots.locations import Sftp
 from orchestrator.errors import LoginError, OrchestratorError, UnreachableError, UsageError, again, program
 from orchestrator.etcd.snapshot import SnapshotFacts
@@ -89,19 +90,32 @@ class SftpFiles:
         path, arriving = self._path(file_name), self._path(f"{name}.part")
         with self._translated_errors(f"{self._place}: cannot keep {file_name}"):
             await self._make_folder()
+            if await self._client.exists(path):
+                raise OrchestratorError(f"{self._place.child(file_name)} already exists", again())
             private = asyncssh.SFTPAttrs(permissions=0o600)
             file = await self._client.open(arriving, "xb", attrs=private)  # never touches another process's part file
             try:
                 await self._write(file, part, progress)
-                await compare(self._pieces(arriving), sent, self._place)
-                if facts:
-                    await self._put_facts(name, facts)
-                await self._rename(arriving, path)
             except BaseException:
-                with contextlib.suppress(asyncssh.Error, OSError):
-                    await self._client.remove(arriving)
+                await self._discard(arriving)
                 raise
+        address = str(self._place.child(f"{name}.part"))
+        try:
+            await compare(self._pieces(arriving), sent, self._place)
+        except WrongContentError:
+            await self._discard(arriving)
+            raise
+        except (asyncssh.Error, OSError) as error:
+            raise unverified(address, sent, str(error)) from error
+        with self._translated_errors(f"{address} is stored and verified, but cannot become {file_name}"):
+            if facts:
+                await self._put_facts(name, facts)
+            await self._rename(arriving, path)
         return str(self._place.child(file_name))
+
+    async def _discard(self, path: str) -> None:
+        with contextlib.suppress(asyncssh.Error, OSError):
+            await self._client.remove(path)
 
     async def _make_folder(self) -> None:
         if not await self._client.exists(self._folder):
@@ -180,6 +194,20 @@ class SftpFiles:
                     assert isinstance(content, bytes)
                     return content
         return b""
+
+    async def checksums(self) -> bytes | None:
+        """Return the checksum file beside the single file that the place names."""
+        path = f"{self._folder}{CHECKSUM_ENDING}"
+        with self._translated_errors(f"cannot read {self._place}{CHECKSUM_ENDING}"):
+            if not await self._client.isfile(path):
+                return None
+            try:
+                async with self._client.open(path, "rb") as file:
+                    content = await file.read(MOST_CHECKSUM_BYTES)
+            except asyncssh.SFTPPermissionDenied:
+                return b""
+        assert isinstance(content, bytes)
+        return content
 
     def _path(self, name: str) -> str:
         return posixpath.join(self._folder, name)

@@ -75,3 +75,31 @@ def test_a_full_disk_is_noticed_at_the_last_byte(key: tuple[Path, str], tmp_path
     with pytest.raises(OSError, match="No space left") as full:
         age.encrypt(small, Path("/dev/full"), age.read_recipients([key[1]]))
     assert full.value.errno == errno.ENOSPC
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+def test_key_files_of_windows_are_read(encoding: str, key: tuple[Path, str], tmp_path: Path) -> None:
+    ssh, recipients = tmp_path / "id_ed25519", tmp_path / "recipients.txt"
+    subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-C", "Zoë", "-f", ssh], check=True)
+    recipients.write_text(f"{key[1]}\n{(tmp_path / 'id_ed25519.pub').read_text()}")
+    for path in (ssh, key[0], recipients):
+        path.write_text(path.read_text(), encoding=encoding, newline="\r\n")
+    file = encrypted(tmp_path, str(recipients))
+    for identity in (key[0], ssh):
+        assert age.decrypt_bytes(file.read_bytes(), identity, "x")
+
+
+def test_unsupported_identities_are_skipped_and_named(key: tuple[Path, str], tmp_path: Path) -> None:
+    file, (other, _) = encrypted(tmp_path, key[1]), make_age_key(tmp_path / "other.txt")
+    for path in (key[0], other):
+        path.write_bytes(b"AGE-PLUGIN-YUBIKEY-1HIDDEN\n# Zo\xeb\nAGE-SECRET-KEY-PQ-1HIDDEN\n" + path.read_bytes())
+    assert age.decrypt_bytes(file.read_bytes(), key[0], "x")
+    with pytest.raises(UsageError, match="no matching keys found; skipped line 1, line 3: plugin") as refused:
+        age.decrypt_bytes(file.read_bytes(), other, "x")
+    assert "HIDDEN" not in str(refused.value)
+
+
+def test_an_unsupported_recipient_is_never_skipped(key: tuple[Path, str], tmp_path: Path) -> None:
+    (tmp_path / "team").write_text(f"{key[1]}\nage1yubikey1abc\n")
+    with pytest.raises(UsageError, match="line 2, has an invalid recipient"):
+        age.read_recipients([str(tmp_path / "team")])

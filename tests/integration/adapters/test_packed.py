@@ -63,6 +63,10 @@ def packings() -> dict[str, Callable[[bytes], bytes]]:
     return {
         "gzip": gzip.compress,
         "zstd": zstd.compress,
+        "pzstd": lambda content: b"".join(
+            b"\x50\x2a\x4d\x18\x04\0\0\0size" + zstd.compress(half) for half in (content[:999], content[999:])
+        ),
+        "zstd with a comment": lambda content: b"\x5f\x2a\x4d\x18\x02\0\0\0hi" + zstd.compress(content),
         "bzip2": bz2.compress,
         "xz": lzma.compress,
         "zip": lambda content: zipped(snapshot=content, notes=b"of Tuesday"),

@@ -13,6 +13,7 @@ from collections.abc import AsyncIterator
 from dataclasses import dataclass
 from pathlib import Path
 
+import asyncssh
 import pytest
 
 from orchestrator.adapters.clock import SystemClock
@@ -20,6 +21,7 @@ from orchestrator.adapters.screen.reporters import QuietReporter
 from orchestrator.adapters.ssh.fleet import Fleet
 from orchestrator.adapters.stores.objects import ObjectFiles
 from orchestrator.adapters.stores.packed import pack, packing_of
+from orchestrator.adapters.stores.sftp import SftpFiles
 from orchestrator.adapters.stores.spool import Spool
 from orchestrator.adapters.templates import read_templates
 from orchestrator.app.catalog import backups_at, choose
@@ -36,7 +38,7 @@ from orchestrator.core.snapshots.backups import (
 )
 from orchestrator.core.snapshots.locations import IDENTITY, Objects, parse_destination, parse_location, parse_snapshot
 from orchestrator.distros import KUBLR
-from orchestrator.errors import LoginError, OrchestratorError, UnreachableError, UsageError
+from orchestrator.errors import LoginError, OrchestratorError, RefusedError, UnreachableError, UsageError
 from orchestrator.ports import BackupStore
 from tests.integration.ssh.conftest import host, inventory
 from tests.integration.ssh.sshd import Sshd, login_name, make_key
@@ -195,7 +197,11 @@ async def test_snapshot_on_master_is_read_with_its_facts(home: Path, sshd: Sshd,
         for name, expected in (("with facts.db", facts(CONTENT)), ("without.db", None)):
             async with located(parse_location(f"master-1:{tmp_path}/{name}"), QuietReporter(), cluster) as found:
                 assert found.path.read_bytes() == CONTENT
-                assert read_facts(found.facts) == expected
+                assert (read_facts(found.facts) if found.facts else None) == expected
+        (tmp_path / "without.db.sha256").write_text("0" * 64)
+        with pytest.raises(RefusedError, match="does not match its checksum file"):
+            async with located(parse_location(f"master-1:{tmp_path}/without.db"), QuietReporter(), cluster):
+                pass
 
 
 async def test_the_newest_backup_in_a_folder_of_a_master_is_found(home: Path, sshd: Sshd, tmp_path: Path) -> None:
@@ -311,3 +317,31 @@ async def test_plain_http_needs_permission_of_environment(
     with pytest.raises(OrchestratorError):
         async with located(parse_location("s3://backups/any.db"), QuietReporter()):
             pass
+
+
+async def test_checksum_file_is_verified(site: Site) -> None:
+    async with open_store(parse_destination(site.address)) as (store, spool):
+        for name, recorded in (("good.db", b"data"), ("bad.db", b"other")):
+            line = f"{hashlib.sha256(recorded).hexdigest()}  {name}\n".encode()
+            for file, content in ((name, b"data"), (f"{name}.sha256", line)):
+                sha256 = await spool.receive(file, chunks(content), lambda _: None)
+                sent = FileFacts(size_bytes=len(content), sha256=sha256)
+                await store.add(file, spool.part(file), sent, lambda _: None)
+    async with located(parse_location(f"{site.address}/good.db"), QuietReporter()) as found:
+        assert found.path.read_bytes() == b"data"
+    with pytest.raises(RefusedError, match="does not match its checksum file"):
+        async with located(parse_location(f"{site.address}/bad.db"), QuietReporter()):
+            pass
+
+
+async def test_sftp_upload_stays_if_it_cannot_be_read_back(
+    home: Path, sshd: Sshd, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def unreadable(*_: object) -> None:
+        raise asyncssh.SFTPPermissionDenied("Permission denied")
+
+    monkeypatch.setattr(SftpFiles, "_pieces", unreadable)
+    async with open_store(parse_destination(sftp(sshd, tmp_path / "kept"))) as (store, spool):
+        with pytest.raises(OrchestratorError, match="cannot be read back: Permission denied"):
+            await keep(store, spool, FIRST, b"data", told=b"data")
+    assert (tmp_path / "kept" / f"{FIRST}.part").read_bytes() == b"data"

@@ -1,0 +1,128 @@
+"""Transfers to and from an object store whose link is slow, stalls or is cut."""
+
+from __future__ import annotations
+
+import hashlib
+import os
+import random
+from collections.abc import Iterator
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from orchestrator.adapters.stores import objects
+from orchestrator.adapters.stores.object_client import Limits
+from orchestrator.adapters.stores.objects import ObjectFiles
+from orchestrator.core.snapshots.backups import FileFacts
+from orchestrator.core.snapshots.locations import Objects
+from orchestrator.errors import OrchestratorError
+from tests.support.ports import free_ports
+from tests.support.s3 import PIECE_BYTES, S3, Link, serving
+
+CONTENT = random.Random(0).randbytes(16 * PIECE_BYTES)
+PATIENT = Limits(pause_s=0.001)
+HASTY = replace(PATIENT, stalled_s=0.5)
+
+
+@pytest.fixture
+def s3(monkeypatch: pytest.MonkeyPatch) -> Iterator[S3]:
+    for name in [name for name in os.environ if name.startswith("AWS_")]:
+        monkeypatch.delenv(name)
+    with serving() as server:
+        for name, value in server.environment.items():
+            monkeypatch.setenv(name, value)
+        yield server
+
+
+async def download(s3: S3, limits: Limits, content: bytes = CONTENT) -> bytes:
+    s3.objects["a.db"] = content
+    return b"".join([piece async for piece in ObjectFiles(Objects("s3", "b", "a.db"), limits).chunks()])
+
+
+async def upload(directory: Path, limits: Limits, content: bytes = CONTENT) -> None:
+    (directory / "part").write_bytes(content)
+    sent = FileFacts(size_bytes=len(CONTENT), sha256=hashlib.sha256(CONTENT).hexdigest())
+    await ObjectFiles(Objects("s3", "b", ""), limits).add("a.db", directory / "part", sent, lambda _: None)
+
+
+async def test_slow_transfers_outlast_the_limits(s3: S3, tmp_path: Path) -> None:
+    s3.downloads = s3.uploads = [Link(pause_s=0.15)]
+    await upload(tmp_path, replace(PATIENT, stalled_s=2, give_up_s=0))
+    assert (s3.objects, s3.offsets) == ({"a.db": CONTENT}, [0])
+
+
+@pytest.mark.parametrize("stalls", [False, True])
+async def test_a_download_resumes_where_it_stopped(s3: S3, stalls: bool) -> None:
+    s3.downloads = [Link(most_bytes=6 * PIECE_BYTES, stalls=stalls)]
+    assert await download(s3, HASTY) == CONTENT
+    assert s3.offsets[-1] > len(CONTENT) / 2
+
+
+async def test_a_download_outlasts_the_retries_of_the_library(s3: S3) -> None:
+    s3.downloads = [Link(most_bytes=3 * PIECE_BYTES), *[Link(status=503)] * 20, Link()]
+    assert await download(s3, PATIENT) == CONTENT
+
+
+async def test_an_empty_object_is_downloaded(s3: S3) -> None:
+    assert await download(s3, PATIENT, b"") == b""
+
+
+async def test_a_stalled_download_times_out(s3: S3) -> None:
+    s3.downloads = [Link(most_bytes=0, stalls=True)]
+    with pytest.raises(OrchestratorError, match=r"cannot read s3://b/a\.db: the download stalled; nothing arrived"):
+        await download(s3, replace(HASTY, give_up_s=0))
+
+
+async def test_two_versions_of_an_object_are_never_joined(s3: S3) -> None:
+    s3.objects["a.db"], s3.downloads = CONTENT, [Link(most_bytes=3 * PIECE_BYTES, stalls=True)]
+    pieces = ObjectFiles(Objects("s3", "b", "a.db"), HASTY).chunks()
+    await anext(pieces)
+    s3.objects["a.db"] = CONTENT[::-1]
+    with pytest.raises(OrchestratorError, match="replaced during the download"):
+        _ = [piece async for piece in pieces]
+
+
+@pytest.mark.parametrize("stalls", [False, True])
+async def test_an_upload_repeats_a_part(s3: S3, tmp_path: Path, stalls: bool, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(objects, "_PIECE_BYTES", 4 * PIECE_BYTES)
+    s3.uploads = [Link(most_bytes=PIECE_BYTES, stalls=stalls), Link()]
+    await upload(tmp_path, replace(PATIENT, part_s=2))
+    assert (s3.objects, len(s3.parts)) == ({"a.db": CONTENT}, 4)
+
+
+async def test_a_stalled_upload_times_out(s3: S3, tmp_path: Path) -> None:
+    s3.uploads = [Link(most_bytes=0, stalls=True)]
+    with pytest.raises(OrchestratorError, match=r"cannot keep s3://b/a\.db: the request timed out"):
+        await upload(tmp_path, replace(PATIENT, part_s=0.2))
+
+
+@pytest.mark.parametrize(
+    ("link", "cause"),
+    [
+        (Link(most_bytes=0, stalls=True), "the download stalled"),
+        (Link(most_bytes=0), "the connection was cut"),
+        (Link(status=403), "HTTP 403 Forbidden: Mocked: The reason of the store."),
+        (Link(status=503), "HTTP 503 Service Unavailable: Mocked"),
+    ],
+)
+async def test_an_upload_stays_if_it_cannot_be_read_back(s3: S3, tmp_path: Path, link: Link, cause: str) -> None:
+    s3.downloads = [link]
+    with pytest.raises(OrchestratorError, match=f"was uploaded, but cannot be read back: {cause}"):
+        await upload(tmp_path, replace(HASTY if link.stalls else PATIENT, give_up_s=0))
+    assert s3.objects == {"a.db": CONTENT}
+
+
+async def test_an_upload_that_differs_is_deleted(s3: S3, tmp_path: Path) -> None:
+    with pytest.raises(OrchestratorError, match="differs from the sent one"):
+        await upload(tmp_path, PATIENT, CONTENT[::-1])
+    assert s3.objects == {}
+
+
+async def test_errors_name_the_cause(s3: S3, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("AWS_ENDPOINT_URL", f"http://127.0.0.1:{free_ports(1)[0]}")
+    with pytest.raises(OrchestratorError, match=r"a\.db: Connection refused$"):
+        await download(s3, PATIENT)
+    monkeypatch.delenv("AWS_ALLOW_HTTP")
+    with pytest.raises(OrchestratorError, match="set AWS_ALLOW_HTTP=true"):
+        await download(s3, PATIENT)

@@ -1,0 +1,158 @@
+"""An S3 server on loopback whose link can be slow, stall or be cut."""
+
+from __future__ import annotations
+
+import hashlib
+import re
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from threading import Event, Thread
+from urllib.parse import parse_qs, urlsplit
+
+PIECE_BYTES = 64 << 10
+
+
+@dataclass(frozen=True)
+class Link:
+    """How one transfer goes: ``pause_s`` passes before each piece. After ``most_bytes`` the connection is cut, or
+    ``stalls``. With a ``status``, the server responds with that error."""
+
+    pause_s: float = 0
+    most_bytes: int | None = None
+    stalls: bool = False
+    status: int = 0
+
+
+class S3(ThreadingHTTPServer):
+    """Each download and each uploaded part takes the next link of its list; the last link stays."""
+
+    def __init__(self) -> None:
+        super().__init__(("127.0.0.1", 0), _Handler)
+        self.objects: dict[str, bytes] = {}
+        self.parts: dict[int, bytes] = {}
+        self.downloads, self.uploads = [Link()], [Link()]
+        self.offsets: list[int] = []
+        self.closing = Event()
+
+    @property
+    def environment(self) -> dict[str, str]:
+        return {
+            "AWS_ENDPOINT_URL": f"http://127.0.0.1:{self.server_port}",
+            "AWS_ALLOW_HTTP": "true",
+            "AWS_ACCESS_KEY_ID": "dummy",
+            "AWS_SECRET_ACCESS_KEY": "dummy-secret",
+            "AWS_REGION": "us-east-1",
+            "NO_PROXY": "127.0.0.1",
+        }
+
+
+@contextmanager
+def serving() -> Iterator[S3]:
+    with S3() as server:
+        Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
+        try:
+            yield server
+        finally:
+            server.closing.set()
+            server.shutdown()
+
+
+def _next(links: list[Link]) -> Link:
+    return links.pop(0) if len(links) > 1 else links[0]
+
+
+def _etag(content: bytes) -> str:
+    return f'"{hashlib.sha256(content).hexdigest()}"'
+
+
+class _Handler(BaseHTTPRequestHandler):
+    server: S3
+
+    def log_message(self, *_: object) -> None: ...
+
+    def handle(self) -> None:
+        with suppress(ConnectionError):  # the client gives up on a stalled link
+            super().handle()
+
+    @property
+    def key(self) -> str:
+        return urlsplit(self.path).path.split("/", 2)[2]
+
+    def begin(self, status: int, size_bytes: int, headers: dict[str, str]) -> None:
+        self.send_response(status)
+        for name, value in {"Content-Length": str(size_bytes), "Connection": "close", **headers}.items():
+            self.send_header(name, value)
+        self.send_header("Last-Modified", "Mon, 23 Nov 2026 03:00:07 GMT")
+        self.end_headers()
+
+    def respond(self, status: int, body: str = "", etag: str = '"part"') -> None:
+        self.begin(status, len(body), {"ETag": etag})
+        self.wfile.write(body.encode())
+
+    def fail(self, status: int) -> None:
+        error = "<Error><Code>Mocked</Code><Message>The reason of the store.</Message></Error>"
+        self.respond(status, f'<?xml version="1.0" encoding="UTF-8"?>\n{error}')
+
+    def pieces(self, link: Link, size_bytes: int) -> Iterator[slice]:
+        end = size_bytes if link.most_bytes is None else min(size_bytes, link.most_bytes)
+        for start in range(0, end, PIECE_BYTES):
+            self.server.closing.wait(link.pause_s)
+            yield slice(start, min(end, start + PIECE_BYTES))
+        if link.stalls and end < size_bytes:
+            self.server.closing.wait()
+
+    def do_HEAD(self) -> None:
+        content = self.server.objects.get(self.key)
+        self.begin(404 if content is None else 200, len(content or b""), {"ETag": _etag(content or b"")})
+
+    def do_GET(self) -> None:
+        content = self.server.objects.get(self.key)
+        if content is None:
+            return self.fail(404)
+        if self.headers.get("If-Match", _etag(content)) != _etag(content):
+            return self.fail(412)
+        link = _next(self.server.downloads)
+        if link.status:
+            return self.fail(link.status)
+        ranged = re.match(r"bytes=(\d+)-", self.headers.get("Range", ""))
+        offset, headers = int(ranged[1]) if ranged else 0, {"ETag": _etag(content)}
+        if ranged:
+            headers["Content-Range"] = f"bytes {offset}-{len(content) - 1}/{len(content)}"
+        self.server.offsets.append(offset)
+        rest = content[offset:]
+        self.begin(206 if ranged else 200, len(rest), headers)
+        for piece in self.pieces(link, len(rest)):
+            self.wfile.write(rest[piece])
+        return None
+
+    def do_PUT(self) -> None:
+        size_bytes, link = int(self.headers["Content-Length"]), _next(self.server.uploads)
+        content = b"".join(self.rfile.read(piece.stop - piece.start) for piece in self.pieces(link, size_bytes))
+        if len(content) < size_bytes:
+            return
+        if number := parse_qs(urlsplit(self.path).query).get("partNumber"):
+            self.server.parts[int(number[0])] = content
+        else:
+            self.server.objects[self.key] = content
+        self.respond(200)
+
+    def do_POST(self) -> None:
+        body = self.rfile.read(int(self.headers.get("Content-Length", 0))).decode()
+        query = urlsplit(self.path).query
+        if "uploadId" in query:
+            self.server.objects[self.key] = b"".join(part for _, part in sorted(self.server.parts.items()))
+            self.respond(200, "<CompleteMultipartUploadResult><ETag>whole</ETag></CompleteMultipartUploadResult>")
+        elif "uploads" in query:
+            self.server.parts.clear()
+            self.respond(200, "<InitiateMultipartUploadResult><UploadId>1</UploadId></InitiateMultipartUploadResult>")
+        else:
+            (key,) = re.findall("<Key>(.*?)</Key>", body)
+            self.server.objects.pop(key, None)
+            self.respond(200, f"<DeleteResult><Deleted><Key>{key}</Key></Deleted></DeleteResult>")
+
+    def do_DELETE(self) -> None:
+        if "uploadId" not in self.path:
+            self.server.objects.pop(self.key, None)
+        self.respond(204)
