@@ -60,6 +60,22 @@ groups:
           summary: No etcd backup on {{ $labels.host }} of {{ $labels.cluster }} was verified for two periods.
           description: "Look at journalctl -u 'orchestrator-verify-*' on {{ $labels.host }}."
 
+      - alert: EtcdBackupMasterUnreachable
+        expr: etcd_backup_master_up == 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: The etcd backups on {{ $labels.host }} of {{ $labels.cluster }} cannot be checked.
+          description: "The reason: orchestrator backup status -i INVENTORY"
+
+      - alert: EtcdBackupNoScheduleSeen
+        expr: max by (cluster) (etcd_backup_master_up) unless on (cluster) etcd_backup_timer_active
+        for: 1h
+        labels: {severity: critical}
+        annotations:
+          summary: No reachable master of {{ $labels.cluster }} has a schedule, so the age of its etcd backups is unknown.
+          description: "The reason: orchestrator backup status -i INVENTORY"
+
       - alert: EtcdBackupUnknown
         expr: absent(etcd_backup_timer_active)
         for: 1h

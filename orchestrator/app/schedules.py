@@ -15,7 +15,7 @@ from orchestrator.core.model.plan import Plan
 from orchestrator.core.plans.schedule import Scheduling
 from orchestrator.core.plans.steps import look
 from orchestrator.core.snapshots.schedule_status import MasterSchedule, read_schedule
-from orchestrator.core.snapshots.schedules import Terms, diff, paths_of, wanted
+from orchestrator.core.snapshots.schedules import Terms, diff, paths_of, started_unit, wanted
 from orchestrator.core.text import one_per_line, printable
 from orchestrator.errors import RefusedError, UnreachableError, UsageError, again
 from orchestrator.formats import FormatError
@@ -88,8 +88,10 @@ def _refuse_without_systemd(schedules_found: dict[str, MasterSchedule], want: di
 
 
 async def _refuse_unready(cluster: Cluster, names: list[str], terms: Terms) -> None:
-    """Raises RefusedError if others could change a host's backups, or if that host cannot encrypt them."""
-    script = look("backup/is_ready.sh", {"folder": terms.folder, "recipients": terms.recipients})
+    """Raise RefusedError if others could change a host's backups, or if the host cannot encrypt them or lacks the
+    unit for failures."""
+    unit = started_unit(terms.on_failure, cluster.inventory.cluster)
+    script = look("backup/is_ready.sh", {"folder": terms.folder, "on_failure": unit, "recipients": terms.recipients})
     answers = await asyncio.gather(*(cluster.look(name, script) for name in names))
     for name, answer in zip(names, answers, strict=True):
         if answer.failure or answer.exit_code != 0:

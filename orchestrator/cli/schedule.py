@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from pathlib import Path
 from typing import Annotated
 
@@ -53,13 +52,12 @@ def schedule(
     from orchestrator.adapters.screen.pieces import print_lines
     from orchestrator.adapters.screen.reporters import stdout
     from orchestrator.app import running, schedules
-    from orchestrator.core.snapshots.schedules import Terms, folder_of, parse_period
+    from orchestrator.core.snapshots.schedules import Terms, folder_of, parse_period, parse_unit
 
     async def work() -> None:
         if folder:
             _refuse_odd(folder)
-        if on_failure and not re.fullmatch(r"[A-Za-z0-9:_.@-]+", on_failure):
-            raise UsageError(f"invalid unit {on_failure!r} (expected for example alert@backup.service)")
+        unit = parse_unit(on_failure) if on_failure else ""
         if verify and encrypt_to:
             raise UsageError(
                 "--verify: masters cannot read encrypted backups; use `orchestrator fleet verify --identity`"
@@ -68,7 +66,7 @@ def schedule(
         verify_s = parse_period(verify, weekly=True) if verify else 0
         async with opened(inventory, quiet=quiet) as cluster:
             where = folder_of(cluster.inventory.cluster, folder)
-            terms = None if remove else Terms(period, on, where, keep, keep_days, on_failure, keys, verify_s)
+            terms = None if remove else Terms(period, on, where, keep, keep_days, unit, keys, verify_s)
             found = await schedules.plan_schedule(cluster, terms, inventory)
             if not as_json:
                 print_lines(stdout(), found.diffs)
@@ -119,7 +117,8 @@ def status(
         except OrchestratorError as error:
             if not nagios:
                 raise
-            print_lines(stdout(), (f"ETCD BACKUP UNKNOWN - {error.message}",))
+            why = error.message.replace("|", "/")  # Nagios reads performance data after a bar
+            print_lines(stdout(), (f"ETCD BACKUP UNKNOWN - {why}",))
             raise typer.Exit(3) from error
 
     async def tell() -> None:
@@ -128,7 +127,8 @@ def status(
             name = cluster.inventory.cluster
         found = schedule_status.statuses(schedules_found.values())
         if prometheus:
-            _write(prometheus, schedule_status.prometheus(name, found))
+            is_up = {host.name: host.name in schedules_found for host in cluster.inventory.masters}
+            _write(prometheus, schedule_status.prometheus(name, found, is_up))
         if nagios:
             after = [seconds_of(text) for text in (warn_after, critical_after)]
             told = schedule_status.nagios(found, silent, warn_after_s=after[0], critical_after_s=after[1])

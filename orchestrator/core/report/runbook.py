@@ -5,6 +5,7 @@ It is the same plan: each command names steps and checks, and `runbook_files` ha
 
 from __future__ import annotations
 
+import re
 import shlex
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -25,6 +26,8 @@ from orchestrator.core.text import count, printable, quoted
 
 TEMPLATE = "report/runbook.md"
 HERE = ("the machine with this runbook",)
+_MARKUP = re.compile(r"[\\`*\[\]<>&~$]|(?<![^\W_])_|_(?![^\W_])|:(?=//)|(?<=www)\.|^[#+=-]")
+"""What Markdown, or GitHub's dialect, reads as markup or as a link. An underscore within a word is none."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,6 +54,11 @@ class Section:
     typed: tuple[Typed, ...]
 
 
+def markdown_text(text: object) -> str:
+    """Return text as one line that Markdown shows literally."""
+    return _MARKUP.sub(r"\\\g<0>", printable(str(text)))
+
+
 def runbook(plan: Plan, templates: Mapping[str, str], name: str) -> str:
     """The whole page. ``name`` is the name of its file."""
     environment = Environment(
@@ -60,14 +68,15 @@ def runbook(plan: Plan, templates: Mapping[str, str], name: str) -> str:
         trim_blocks=True,
         lstrip_blocks=True,
     )
+    environment.filters["text"] = markdown_text
     hosts = hosts_of(plan)
     return environment.get_template(TEMPLATE).render(
         plan=plan,
         here=HERE[0],
-        lost=[printable(text) for text in all_lost(plan)],
+        lost=all_lost(plan),
         hosts=[(plan.inventory.host(host), plan.host_keys.get(host, "")) for host in hosts],
         prepare=[_prepare(plan, host, name) for host in hosts],
-        extract=f"sed -n '/^{BEGIN}/,/^{END}/p' {shlex.quote(name)}",
+        extract=f"sed -n '/^{BEGIN}/,/^{END}/p' {quoted([name])}",
         folders={host: folder_of(plan, host) for host in hosts},
         sections=[_section(plan, phase) for phase in plan.phases],
         files=block(plan, templates),
@@ -76,7 +85,7 @@ def runbook(plan: Plan, templates: Mapping[str, str], name: str) -> str:
 
 def _prepare(plan: Plan, host: str, name: str) -> str:
     """The command that writes the files on a host."""
-    return f"sed -n '/^{BEGIN}/,/^{END}/p' {shlex.quote(name)} | {_over_ssh(plan, host, f'sh -s {host}')}"
+    return f"sed -n '/^{BEGIN}/,/^{END}/p' {quoted([name])} | {_over_ssh(plan, host, f'sh -s {host}')}"
 
 
 def _over_ssh(plan: Plan, host: str, command: str) -> str:
@@ -164,9 +173,9 @@ def _step(phase: Phase, host: str, steps: Sequence[Step]) -> Typed:
     """The command for these steps of one host."""
     words = _ORDERS[phase.order].format(batch=count(phase.batch, "host"))
     if questions := [step.act.question for step in steps if isinstance(step.act, Pause)]:
-        words = questions[0]
+        words = markdown_text(questions[0])
     if isinstance(steps[-1].act, Reboot):
-        return Typed((host,), (shlex.join(steps[-1].act.argv),), words=words)
+        return Typed((host,), (quoted(steps[-1].act.argv),), words=words)
     names, last = " ".join(step.name for step in steps), steps[-1].name
     if phase.order is Order.ROLLING and waits(steps[-1]):
         return Typed((host,), (f"./step {names} && ./check {last}",), f"{last}: yes", words)
@@ -192,7 +201,7 @@ def _elsewhere(plan: Plan, step: Step) -> Iterator[Typed]:
                 is_tool = plan.tool is not None and push.sha256 == plan.tool.sha256
                 path = plan.tool.path if plan.tool and is_tool else plan.snapshot_path
                 words = f"Copy this file, unpacked. Its sha256 is {push.sha256}."
-                yield Typed(HERE, (f"{into} <{shlex.quote(path)}",), words=words)
+                yield Typed(HERE, (f"{into} <{quoted([path])}",), words=words)
         case LocalHook() as hook:
             first = plan.masters[0]
             known = _over_ssh(

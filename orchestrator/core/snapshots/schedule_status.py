@@ -202,12 +202,15 @@ def nagios(
 ) -> Nagios:
     """Judge by the age of the newest good backup. A master that fails while another has a fresh one is a warning."""
     ages = [it.age_s for it in found if it.age_s is not None]
+    unknown = f"no answer from {', '.join(silent)}"
     if not found:
-        return Nagios("ETCD BACKUP UNKNOWN - no master has a schedule", 3)
+        why = f"{unknown}; no schedule was found elsewhere" if silent else "no master has a schedule"
+        return Nagios(f"ETCD BACKUP UNKNOWN - {why}", 3)
     if not ages:
-        return Nagios("ETCD BACKUP CRITICAL - no master has a good backup", 2)
+        why = f"{unknown}; no other master has a good backup" if silent else "no master has a good backup"
+        return Nagios(f"ETCD BACKUP CRITICAL - {why}", 2)
     newest = min(ages)
-    worse = [it.host for it in found if it.in_trouble] + list(silent)
+    worse = [it.host for it in found if it.in_trouble] + [f"{host} (no answer)" for host in silent]
     code = 2 if newest > critical_after_s else 1 if newest > warn_after_s or worse else 0
     trouble = f"; problems on {', '.join(worse)}" if worse else ""
     verified = [age_s for it in found if it.verification and (age_s := it.verification.age_s) is not None]
@@ -217,11 +220,19 @@ def nagios(
     return Nagios(f"{text} | age={newest}s;{warn_after_s};{critical_after_s}", code)
 
 
-def prometheus(cluster: str, found: Sequence[BackupStatus]) -> str:
-    """A text file for node_exporter's textfile collector (Prometheus, "Exposition formats")."""
+def prometheus(cluster: str, found: Sequence[BackupStatus], is_up: Mapping[str, bool] | None = None) -> str:
+    """Format a file for node_exporter's textfile collector (Prometheus, "Exposition formats").
+
+    ``is_up`` has every master, and whether its status could be read: the other metrics omit those that are down.
+    """
     checked = {it.host: it.verification for it in found if it.verification}
     verified = {host: it.good_at_s for host, it in checked.items() if it.good_at_s is not None}
     metrics: tuple[tuple[str, str, Mapping[str, int]], ...] = (
+        (
+            "master_up",
+            "Whether the master's backup status could be read.",
+            {host: int(responded) for host, responded in (is_up or {}).items()},
+        ),
         ("last_success_timestamp_seconds", "Time of the last good backup.", _of(found, "good_at_s")),
         ("size_bytes", "Size of the last good backup.", _of(found, "size_bytes")),
         ("duration_seconds", "How long the last good backup took.", _of(found, "took_s")),

@@ -25,6 +25,7 @@ _DAY_S = 86400
 _WEEK_S = 7 * _DAY_S
 _WEEKDAYS = ("Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun")
 _UNITS = ("timer", "service")
+_UNIT_TYPES = ("service", "target", "socket", "timer", "path", "mount", "automount", "swap", "slice")
 UNITS = "units/"
 SCHEDULE_FORMAT = 1
 """The format of a schedule's files and status files. The backup script states it; without a number it is 1."""
@@ -65,6 +66,22 @@ def parse_period(text: str, *, weekly: bool = False) -> int:
         examples = "6h, 1d, 7d" if weekly else "15m, 6h, 1d"
         raise UsageError(f"invalid period {text!r}: it must divide an hour or a day (expected for example {examples})")
     return seconds
+
+
+def parse_unit(text: str) -> str:
+    """Return a unit's full name. Raises UsageError.
+
+    `alert` means `alert.service`, as for systemctl: in a unit file, systemd ignores a name without a type.
+    """
+    unit = text if text.rpartition(".")[2] in _UNIT_TYPES and "." in text else f"{text}.service"
+    if not re.fullmatch(r"[A-Za-z0-9:_][A-Za-z0-9:_.-]*(@[A-Za-z0-9:_.@-]*)?\.[a-z]+", unit):
+        raise UsageError(f"invalid unit {text!r} (expected for example alert@backup.service)")
+    return unit
+
+
+def started_unit(unit: str, cluster: str) -> str:
+    """Return the unit that `OnFailure=` starts: systemd instantiates a template with the failed unit's name."""
+    return re.sub(r"^([^@]+@)(\.[a-z]+)$", rf"\g<1>orchestrator-backup-{cluster}\2", unit)
 
 
 def calendar(period_s: int, offset_s: int) -> str:

@@ -1,9 +1,17 @@
 # Exits 0 if this host can take scheduled backups: only root can change their folder, and `age`, if it is needed, encrypts
 # for these keys. Otherwise it says why not.
-# values: folder recipients...
+# values: folder [on_failure] recipients...
+#   on_failure   a unit that systemd must be able to load
 #   recipients   `-r` and a public key by turns; none if backups are not encrypted
 {% include "host/lib/is_trusted.sh" %}
 is_private "$folder" || exit 1
+if [ -n "$on_failure" ]; then
+    loaded=$(systemctl show --property=LoadState -- "$on_failure" 2>&1)
+    if [ "$loaded" != LoadState=loaded ]; then
+        echo "systemd cannot load $on_failure, the unit of --on-failure: ${loaded#LoadState=}"
+        exit 1
+    fi
+fi
 [ "$#" -gt 0 ] || exit 0
 command -v age >/dev/null || { echo "the program age is not installed"; exit 1; }
 said=$(age "$@" </dev/null 2>&1 >/dev/null) || { echo "$said" | head -n 1; exit 1; }

@@ -12,6 +12,7 @@ from typing import Any, cast
 import pytest
 
 from orchestrator.adapters.clock import SystemClock
+from orchestrator.adapters.message import send
 from orchestrator.app.cluster import Cluster
 from orchestrator.app.notify import ADDRESS, notify
 from orchestrator.distros import KUBLR
@@ -67,13 +68,18 @@ def told() -> Iterator[tuple[str, list[Any]]]:
     class Handler(BaseHTTPRequestHandler):
         def do_POST(self) -> None:
             found.append(json.loads(self.rfile.read(int(self.headers["Content-Length"]))))
-            self.send_response(404 if self.path == "/gone" else 200)
+            self.send_response(int(self.path[1:]) if self.path[1:].isdigit() else 404 if self.path == "/gone" else 200)
+            self.send_header("Location", "/login")
+            self.end_headers()
+
+        def do_GET(self) -> None:
+            self.send_response(200)
             self.end_headers()
 
         def log_message(self, *_: object) -> None: ...
 
     with HTTPServer(("127.0.0.1", 0), Handler) as server:
-        Thread(target=server.serve_forever, daemon=True).start()
+        Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
         yield f"127.0.0.1:{server.server_port}", found
         server.shutdown()
 
@@ -106,3 +112,19 @@ async def test_an_address_that_fails_is_told_without_its_password(
         "[Errno 111] Connection refused",
     ]
     assert "s3cret" not in "".join(notes)
+
+
+@pytest.mark.parametrize("status", [301, 302, 303, 307, 308])
+def test_a_redirect_is_no_delivery(told: tuple[str, list[Any]], status: int) -> None:
+    where, _ = told
+    assert send(f"http://{where}/{status}", REPORT) == f"it redirects (HTTP {status}): use the final address"
+    assert send(f"json://{where}/{status}", REPORT) == "it was not accepted"
+
+
+@pytest.mark.parametrize(("form", "escaped"), [("html", "&lt;b&gt;"), ("markdown", r"\[x\]")])
+def test_text_of_hosts_stays_text(told: tuple[str, list[Any]], form: str, escaped: str) -> None:
+    """Mails have the format html."""
+    where, found = told
+    assert send(f"json://{where}/?format={form}", {**REPORT, "sentence": "<b>disk</b> [x](y)"}) == ""
+    assert escaped in found[0]["message"]
+    assert "<b>" not in found[0]["message"]

@@ -9,6 +9,7 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
+from markdown_it import MarkdownIt
 
 from orchestrator.adapters.templates import read_templates
 from orchestrator.core.hosts.etcd_tools import Tool, ToolPlace
@@ -249,3 +250,23 @@ def test_words_of_one_master_run_on_no_host(tmp_path: Path, shell: str, way_out:
     assert not list(tmp_path.rglob("ran"))
     (written,) = tmp_path.glob("master-3/*/by-hand/steps/stage.restore")
     assert words in written.read_text()
+
+
+def test_foreign_text_is_no_markup() -> None:
+    words = "# <img src=x> [a](b) *c* _d_ `e` &amp; ~~f~~ \\<g>\n```\n# h"
+
+    def rendered(text: str) -> list[tuple[str, str]]:
+        plan = PLANS["aided"]
+        phases = tuple(
+            phase.model_copy(
+                update={"note": text, "steps": tuple(step.model_copy(update={"title": text}) for step in phase.steps)}
+            )
+            for phase in plan.phases
+        )
+        page = page_of(plan.model_copy(update={"lost": (text,), "snapshot_path": text, "phases": phases}))
+        tokens = MarkdownIt().enable("strikethrough").parse(page)
+        return [(token.type, token.content) for parent in tokens for token in parent.children or [parent]]
+
+    marked = rendered(words)
+    assert [kind for kind, _ in marked] == [kind for kind, _ in rendered("plain")]
+    assert ("text", " " + " ".join(words.split())) in marked

@@ -136,3 +136,10 @@ def test_a_folder_that_others_can_change_takes_no_backups(host: FakeHost, snapsh
         assert run(host, script(host, snapshot)) == 1
         assert victim.read_text() == "precious"
         folder.rename(host.root / f"backups-{mode}")
+
+
+@pytest.mark.parametrize(("state", "code"), [("loaded", 0), ("not-found", 1), ("masked", 1)])
+def test_the_unit_for_failures_must_load(host: FakeHost, state: str, code: int) -> None:
+    host.program("systemctl", f"echo LoadState={state}")
+    ready = host.look("backup/is_ready.sh", folder=host.root / "backups", on_failure="alert.service", recipients=())
+    assert (ready.returncode, f"alert.service, the unit of --on-failure: {state}" in ready.stdout) == (code, bool(code))

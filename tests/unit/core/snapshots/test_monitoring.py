@@ -19,7 +19,7 @@ ALERTS: list[dict[str, Any]] = [
 DASHBOARD: dict[str, Any] = json.loads(read(ROOT / "docs/monitoring/dashboard.json"))
 QUERIES = [rule["expr"] for rule in ALERTS] + [it["expr"] for panel in DASHBOARD["panels"] for it in panel["targets"]]
 QUERIES += [it["query"] for it in DASHBOARD["templating"]["list"] if it["type"] == "query"]
-WRITTEN = prometheus("prod-1", statuses((standing(verification=WELL),)))
+WRITTEN = prometheus("prod-1", statuses((standing(verification=WELL),)), {"master-1": True})
 
 
 def test_every_metric_is_written() -> None:
@@ -41,3 +41,8 @@ def test_every_alert_says_what_to_do(rule: dict[str, Any]) -> None:
     shown = re.findall(r"\$labels\.(\w+)", " ".join(rule["annotations"].values()))
     assert not shown or "absent" not in rule["expr"]
     assert "host" not in shown or "by (cluster)" not in rule["expr"]
+
+
+def test_documented_dask_commands_keep_the_dashboard_on_loopback() -> None:
+    commands = re.findall(r"^dask (?:scheduler|worker) .*", read(ROOT / "docs/fleet.md"), re.MULTILINE)
+    assert ["--dashboard-address 127.0.0.1:" in command for command in commands] == [True, True]

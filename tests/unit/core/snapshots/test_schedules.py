@@ -22,7 +22,7 @@ from orchestrator.core.snapshots.schedule_status import (
     status_lines,
     statuses,
 )
-from orchestrator.core.snapshots.schedules import Terms, calendar, diff, parse_period, wanted
+from orchestrator.core.snapshots.schedules import Terms, calendar, diff, parse_period, parse_unit, started_unit, wanted
 from orchestrator.distros import KUBLR
 from orchestrator.errors import RefusedError, UsageError
 from tests.support import builders
@@ -211,6 +211,8 @@ LIMITS = {"warn_after_s": 2 * HOUR, "critical_after_s": 4 * HOUR}
         ((standing(),), {"master-3": "timeout"}, 1, "problems on master-3"),
         ((standing(good_s=None),), {}, 2, "no master has a good backup"),
         ((), {}, 3, "no master has a schedule"),
+        ((), {"master-1": "timeout", "master-2": "timeout"}, 3, "UNKNOWN - no answer from master-1, master-2"),
+        ((standing(good_s=None),), {"master-2": "timeout"}, 2, "no answer from master-2; no other master has"),
     ],
 )
 def test_nagios(schedules_found: tuple[MasterSchedule, ...], silent: dict[str, str], code: int, words: str) -> None:
@@ -229,7 +231,7 @@ def test_prometheus_metrics_have_help_and_type() -> None:
     assert failed == [("failed", "master-2"), ("overdue", "master-3")]
     names = [line.split()[2] for line in text.splitlines() if line.startswith("# TYPE")]
     assert names == [line.split()[2] for line in text.splitlines() if line.startswith("# HELP")]
-    assert len(set(names)) == len(names) == 8
+    assert len(set(names)) == len(names) == 9
 
 
 def test_what_people_read() -> None:
@@ -260,3 +262,24 @@ def test_what_is_dated_in_the_future_is_not_fresh() -> None:
     assert "is dated in the future" in status_lines(found, {})[0][1]
     verified = verification(verify_good="40000000 12 777 prod-1-x")
     assert verified is not None and verified.overdue
+
+
+@pytest.mark.parametrize(
+    ("text", "started"),
+    [
+        ("alert", "alert.service"),
+        ("service", "service.service"),
+        ("alert.mail", "alert.mail.service"),
+        ("alert.target", "alert.target"),
+        ("alert@backup", "alert@backup.service"),
+        ("alert@.service", "alert@orchestrator-backup-prod-1.service"),
+    ],
+)
+def test_the_unit_for_failures_gets_its_full_name(text: str, started: str) -> None:
+    assert started_unit(parse_unit(text), "prod-1") == started
+
+
+@pytest.mark.parametrize("text", ["a b", "--all", ".service", "@x", "a\nb"])
+def test_an_invalid_unit_is_refused(text: str) -> None:
+    with pytest.raises(UsageError, match="invalid unit"):
+        parse_unit(text)
