@@ -1,9 +1,12 @@
-# Written by `orchestrator init`, from what one master knows of its cluster. Compare it with what you know.
+# Written by `orchestrator init`. Compare it with what you know.
 # `orchestrator schema inventory` lists every key.
+{% for sentence in it.left_out %}
+# Left out: {{ sentence|comment }}
+{% endfor %}
 
 format: 1
 cluster: {{ it.cluster|name|yaml }}   # you type this name to confirm a restore
-distribution: {{ it.distribution }}{{ '   # etcd is ' ~ it.etcd if it.etcd else '' }}
+distribution: {{ it.distribution }}{{ '   # etcd is ' ~ it.etcd if it.etcd else '' }}{{ '   # a guess: ' ~ it.guess if it.guess else '' }}
 
 policies:
   # A restore of etcd does not change persistent volumes. `none` leaves them as they are. `pause` waits for you while
@@ -33,6 +36,6 @@ defaults:   # of how to log in; the rest comes from your ssh_config
 {{ group }}:{{ {"masters": "   # every host with an etcd member", "api_servers": "   # hosts with an API server and no member"}.get(group, "") }}
   hosts:
 {% for host in hosts %}
-    {{ host.name|name|yaml }}: {address: {{ host.address|yaml }}{% if host.host_key %}, host_key: [{{ host.host_key|yaml }}]{% endif %}}
+    {{ host.name|name|yaml }}: {{ host|flow }}
 {% endfor %}
 {% endfor %}

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import os
+from collections.abc import Iterator
 from pathlib import Path
 
-from orchestrator.adapters.inventory_file import read_text
+from orchestrator.adapters.text_file import read_text
 from orchestrator.adapters.yaml import read_yaml
-from orchestrator.core.inventory.fleet import BackupPolicy, ClusterGroup, FleetCluster, parse_fleet
+from orchestrator.core.inventory.document import Fault, MarkedDocument, faults_error
+from orchestrator.core.inventory.fleet import BackupPolicy, ClusterGroup, FleetCluster, FleetFile, parse_fleet
 from orchestrator.core.snapshots.locations import Local, parse_location
 from orchestrator.errors import UsageError, program
 
@@ -22,7 +24,11 @@ def load_fleet(path: Path) -> tuple[FleetCluster, ...]:
     if not path.exists():
         raise UsageError(f"no fleet file {path}", program("orchestrator", "fleet", "--help"))
     found: dict[str, FleetCluster] = {}
-    for group in parse_fleet(read_yaml(read_text(path)), str(path)).clusters:
+    document = read_yaml(read_text(path, "fleet file"))
+    fleet = parse_fleet(document, str(path))
+    if faults := list(_path_faults(fleet, document)):
+        raise faults_error(str(path), faults)
+    for group in fleet.clusters:
         policy = _policy(group, path.parent)
         for name in group.inventories:
             for inventory in _inventories(path, name):
@@ -31,11 +37,41 @@ def load_fleet(path: Path) -> tuple[FleetCluster, ...]:
     return tuple(found.values())
 
 
-def _inventories(fleet: Path, name: str) -> list[Path]:
-    """The files that a name means, without the fleet's own; if there is none, the name. Raises UsageError."""
-    named = (fleet.parent / Path(name).expanduser()).absolute()
+def _path_faults(fleet: FleetFile, document: MarkedDocument) -> Iterator[Fault]:
+    """Find patterns, locations and home directories that cannot be resolved."""
+    for number, group in enumerate(fleet.clusters):
+        for index, name in enumerate(group.inventories):
+            if text := _home_fault(name) or _pattern_fault(name):
+                yield document.fault(("clusters", number, "inventories", index), text)
+        if group.backups and (text := _location_fault(group.backups)):
+            yield document.fault(("clusters", number, "backups"), text)
+
+
+def _home_fault(name: str) -> str:
+    try:
+        Path(name).expanduser()
+    except RuntimeError:
+        return f"the home directory {Path(name).parts[0]} does not exist; write the full path"
+    return ""
+
+
+def _pattern_fault(name: str) -> str:
     if any("**" in part and part != "**" for part in Path(name).parts):
-        raise UsageError(f"{fleet}: invalid pattern {name!r} (expected for example clusters/**/*.yml)")
+        return f"invalid pattern {name!r} (expected for example clusters/**/*.yml)"
+    return ""
+
+
+def _location_fault(text: str) -> str:
+    try:
+        location = parse_location(text)
+    except UsageError as error:
+        return error.message
+    return _home_fault(location.path) if isinstance(location, Local) else ""
+
+
+def _inventories(fleet: Path, name: str) -> list[Path]:
+    """The files that a name means, without the fleet's own; if there is none, the name."""
+    named = (fleet.parent / Path(name).expanduser()).absolute()
     if named.is_dir():
         found = [path for path in named.iterdir() if path.suffix in _ENDINGS]
         named /= "*.yml"
@@ -46,7 +82,7 @@ def _inventories(fleet: Path, name: str) -> list[Path]:
 
 
 def _policy(group: ClusterGroup, folder: Path) -> BackupPolicy:
-    """The group's policy, with an absolute path of its backups. Raises UsageError."""
+    """The group's policy, with an absolute path of its backups."""
     policy = BackupPolicy.model_validate(group.model_dump(include=set(BackupPolicy.model_fields)))
     place = parse_location(group.backups) if group.backups else None
     if isinstance(place, Local):

@@ -1,76 +1,109 @@
 """Files on the operator's laptop, read into models."""
 
-import json
 import os
-import shutil
-import subprocess
+import re
+from collections.abc import Callable, Mapping
 from dataclasses import replace
 from pathlib import Path
 
 from orchestrator.adapters.templates import read_templates
+from orchestrator.adapters.text_file import read_text
 from orchestrator.adapters.yaml import read_yaml
-from orchestrator.core.inventory.ansible import draft_of, read_groups
+from orchestrator.core.inventory.ansible import draft_of
+from orchestrator.core.inventory.ansible_groups import read_groups
+from orchestrator.core.inventory.declared import Policies
 from orchestrator.core.inventory.described import UNSUPPORTED, Kind, kind_of
-from orchestrator.core.inventory.document import Fault, Mark, MarkedDocument, faults_error
+from orchestrator.core.inventory.document import MarkedDocument
+from orchestrator.core.inventory.draft import Draft, DraftHost
 from orchestrator.core.inventory.inventory import Host, Inventory
 from orchestrator.core.inventory.parser import parse_inventory
-from orchestrator.core.timeouts import LOOK_S
+from orchestrator.core.text import one_per_line
 from orchestrator.distros import DISTROS
 from orchestrator.errors import UsageError, program
 
-# 1,000 hosts take about 100 kB; a snapshot given by mistake is refused before it is read.
-_LARGEST_INVENTORY_BYTES = 4 << 20
-MADE_BY = "kubeadm"
-"""What kubespray, kubeone and most others make their clusters with."""
 
-
-def load_inventory(path: Path) -> Inventory:
+def load_inventory(path: Path, note: Callable[[str], object] = lambda _: None) -> Inventory:
     """Read the inventory from a YAML file, or one of Ansible. Its laptop paths (key, known_hosts, config) become
-    absolute.
+    absolute. ``note`` receives a sentence for each part of an Ansible inventory that is left out.
 
     ``~`` is the home folder; relative paths start at the folder of the file. Raises UsageError: no such file, or
     all faults in it.
     """
     text, document, kind = recognise(path)
-    if kind:
-        converted = _converted(text, document) if kind is Kind.ANSIBLE else None
-        if converted is None:
-            raise UsageError(f"{path} is {kind}", program("orchestrator", "init", "--from", str(path)))
-        document = converted
-    inventory = parse_inventory(document, str(path), DISTROS)
+    convert = program("orchestrator", "init", "--from", str(path))
+    if kind is Kind.ANSIBLE:
+        draft, unknown = read_ansible(path, text, "", ask_ansible=False)
+        if unknown:
+            raise UsageError(f"{path} is {kind} that does not give {unknown[0].partition(';')[0]}", convert)
+        for sentence in draft.left_out:
+            note(f"left out of {path}: {sentence}")
+        # The operator has to say what happens to volumes.
+        inventory = load_draft(draft, str(path)).model_copy(update={"policies": Policies()})
+    elif kind:
+        raise UsageError(f"{path} is {kind}", convert)
+    else:
+        inventory = parse_inventory(document, str(path), DISTROS)
     folder = path.resolve().parent
     hosts = tuple(_with_absolute_paths(host, folder) for host in inventory.hosts)
     return inventory.model_copy(update={"hosts": hosts})
 
 
-def _converted(text: str, document: MarkedDocument) -> MarkedDocument | None:
-    """An inventory of Ansible as one of ours, without policies: the operator has to say what happens to volumes. None
-    if it has hosts whose role is not clear."""
+def load_draft(draft: Draft, source: str) -> Inventory:
+    """Return the inventory that a draft's file would be read as. Raises UsageError with its faults, but without their
+    lines: that file does not exist."""
     from orchestrator.core.inventory.draft_text import text_of  # needs a library that nothing else of `check` needs
 
-    draft, unknown = draft_of(read_groups(text, document.data), "", MADE_BY)
-    if unknown:
-        return None
-    converted = read_yaml(text_of(draft, read_templates()))
-    assert isinstance(converted.data, dict)
-    return replace(converted, data={name: it for name, it in converted.data.items() if name != "policies"})
-
-
-def listed_by_ansible(path: Path) -> object:
-    """What `ansible-inventory --list` makes of a file, with the `group_vars` and `host_vars` beside it; None if that
-    program is not installed. Raises ValueError with its last words if it fails, for example over a vault."""
-    found = shutil.which("ansible-inventory")
-    if not found:
-        return None
-    argv = [found, "--list", "--inventory", str(path.absolute())]
     try:
-        done = subprocess.run(argv, stdin=subprocess.DEVNULL, capture_output=True, check=False, timeout=LOOK_S)
-    except (OSError, subprocess.TimeoutExpired) as error:
-        raise ValueError(str(error)) from error
-    listed = json.loads(done.stdout) if done.returncode == 0 else {}
-    if not set(listed) - {"_meta", "all"}:  # of a file that it cannot parse it only warns
-        raise ValueError(done.stderr.decode("utf-8", "replace").strip().rpartition("\n")[2] or "it finds no group")
-    return listed
+        return parse_inventory(read_yaml(text_of(draft, read_templates())), "draft", DISTROS)
+    except UsageError as error:
+        faults = re.findall(r"^ *draft:[0-9]+:[0-9]+ (.*)", error.message, re.MULTILINE) or [error.message]
+        raise UsageError(one_per_line(f"cannot make an inventory from {source}", faults)) from error
+
+
+def read_ansible(path: Path, text: str, name: str, *, ask_ansible: bool) -> tuple[Draft, tuple[str, ...]]:
+    """Return the draft for an Ansible inventory, and a sentence for each unknown address. Raises UsageError.
+
+    With ``ask_ansible``, the answer of `ansible-inventory` is preferred. The file is parsed here first in any case,
+    because Ansible has no limits.
+    """
+    from orchestrator.adapters.ansible_files import add_configuration, add_variable_files, listed_by_ansible
+
+    data, directory = read_yaml(text, as_ansible=True).data, path.absolute().parent
+    try:
+        groups, listed, left_out = read_groups(text, data), None, []
+        if ask_ansible and not (isinstance(data, Mapping) and "_meta" in data):
+            try:
+                listed = listed_by_ansible(path)
+            except ValueError as error:
+                left_out.append(f"what only Ansible's plugins know: ansible-inventory failed ({error})")
+        if listed:
+            groups = read_groups("", listed)
+        else:
+            left_out += add_variable_files(groups, directory)
+        left_out += add_configuration(groups, directory)
+        draft, unknown = draft_of(groups, name)
+    except UsageError as error:
+        raise UsageError(f"{path}: {error.message}", program("${EDITOR:-vi}", str(path))) from error
+    return with_full_paths(replace(draft, left_out=(*draft.left_out, *left_out)), directory), unknown
+
+
+def with_full_paths(draft: Draft, directory: Path) -> Draft:
+    """Resolve the relative paths of another tool's file: from the working directory, as that tool does, if they exist
+    there, else from the file's ``directory``."""
+
+    def full(name: str) -> str:
+        if name in ("", "none"):
+            return name
+        if name.startswith("~"):
+            _absolute(name, directory)  # refuses the home directory of an unknown user
+            return name
+        return _absolute(name, Path.cwd() if os.access(name, os.F_OK) else directory.absolute())
+
+    def resolved(host: DraftHost) -> DraftHost:
+        known_hosts = tuple(map(full, host.known_hosts))
+        return replace(host, key=full(host.key), config=full(host.config), known_hosts=known_hosts)
+
+    return replace(draft, key=full(draft.key)).map_hosts(resolved)
 
 
 def recognise(path: Path) -> tuple[str, MarkedDocument, Kind | None]:
@@ -82,29 +115,6 @@ def recognise(path: Path) -> tuple[str, MarkedDocument, Kind | None]:
     if kind in UNSUPPORTED:
         raise UsageError(f"{path} is {kind}: {UNSUPPORTED[kind]}, and this program cannot restore that yet")
     return text, document, kind
-
-
-def read_text(path: Path) -> str:
-    """Read a file that a person wrote. Raises UsageError."""
-    try:
-        if path.stat().st_size > _LARGEST_INVENTORY_BYTES:
-            raise UsageError(f"{path} is too large for an inventory: name a YAML file with -i")
-        content = path.read_bytes()
-    except FileNotFoundError as error:
-        raise UsageError(
-            f"no inventory {path}: name one with -i, or write one: orchestrator init USER@MASTER",
-            program("orchestrator", "init", "--help"),
-        ) from error
-    except OSError as error:
-        raise UsageError(
-            f"cannot read the inventory {path}: {error.strerror}", program("ls", "-l", str(path))
-        ) from error
-    try:
-        return content.decode("utf-8-sig")
-    except UnicodeDecodeError as error:
-        before = content[: error.start]
-        mark = Mark(before.count(b"\n") + 1, error.start - before.rfind(b"\n"))
-        raise faults_error(str(path), [Fault(mark, "", "not UTF-8: save the file as UTF-8")]) from error
 
 
 def _with_absolute_paths(host: Host, folder: Path) -> Host:

@@ -9,9 +9,9 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
+from orchestrator.adapters.inventory_file import load_draft
 from orchestrator.adapters.snapshot_file import open_snapshot
 from orchestrator.adapters.templates import read_templates
-from orchestrator.adapters.yaml import read_yaml
 from orchestrator.app.cluster import Cluster, open_cluster
 from orchestrator.app.live_keys import read_live_nodes
 from orchestrator.app.snapshot_locations import located
@@ -22,11 +22,10 @@ from orchestrator.core.hosts.discovery import (
     never_started,
 )
 from orchestrator.core.hosts.view import MasterView, member_key
-from orchestrator.core.inventory.draft import Draft, DraftHost, cluster_name, name_for
+from orchestrator.core.inventory.draft import Draft, DraftHost, cluster_name, distinctive_name, name_for
 from orchestrator.core.inventory.draft_text import text_of
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.inventory.login import Login
-from orchestrator.core.inventory.parser import parse_inventory
 from orchestrator.core.model.outcome import Failure, Output
 from orchestrator.core.snapshots.locations import parse_location
 from orchestrator.distros import DISTROS
@@ -125,7 +124,7 @@ async def _opened(draft: Draft, confirm: Confirm, reporter: Reporter) -> AsyncIt
 
 def inventory_of(draft: Draft) -> Inventory:
     """The inventory that the draft's file will be read as. Raises UsageError with its faults."""
-    return parse_inventory(read_yaml(text_of(draft, read_templates())), "the new inventory", DISTROS)
+    return load_draft(draft, "these hosts")
 
 
 async def _recognise(cluster: Cluster, seed: Draft) -> tuple[str, MasterView]:
@@ -153,8 +152,22 @@ async def _nodes(cluster: Cluster, view: MasterView) -> tuple[tuple[Node, ...], 
         return (), (what,)
 
 
+def check_distribution(name: str) -> None:
+    """Refuse a name that is not empty and not a distribution's. Raises UsageError."""
+    if name and name not in DISTROS:
+        raise UsageError(f"unknown distribution {name!r} (expected one of {', '.join(DISTROS)})")
+
+
+def with_choices(draft: Draft, path: Path, *, name: str, distribution: str, key: str) -> Draft:
+    """Apply the command's options to a draft that will be written to ``path``; an empty option was not given."""
+    if distribution:
+        draft = replace(draft, distribution=distribution, guess="")
+    return replace(draft, cluster=name_for(name) if name else distinctive_name(draft, path.stem), key=key or draft.key)
+
+
 def write(draft: Draft, path: Path) -> None:
-    """Write the inventory. Raises UsageError: a file of that name exists, or the folder cannot be written to."""
+    """Write the inventory. Raises UsageError: it would not load, the file exists, or it cannot be written."""
+    inventory_of(draft)
     try:
         with open(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o644), "w", encoding="utf-8") as file:  # noqa: PTH123
             file.write(text_of(draft, read_templates()))

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Mapping
+from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
@@ -31,6 +32,9 @@ def init(
     name: Annotated[
         str, typer.Option("--name", metavar="CLUSTER", help="Name of the cluster; default: from its masters' names.")
     ] = "",
+    distribution: Annotated[
+        str, typer.Option("--distribution", metavar="NAME", help="With --from: kubeadm, kublr or systemd.")
+    ] = "",
     key: Annotated[
         Path | None, typer.Option("--key", metavar=options.FILE, help="Private key; default: as ssh finds it.")
     ] = None,
@@ -50,25 +54,29 @@ def init(
 
     async def work() -> None:
         from orchestrator.adapters.screen.reporters import make_reporter
-        from orchestrator.app import init as finding
+        from orchestrator.app.described import read_described
         from orchestrator.core.inventory.login import parse_login
 
         if out.exists():
             raise UsageError(f"{out} exists already: choose another name with -o")
-        if described:
-            from orchestrator.app.described import read_described
+        converted = await read_described(described, name) if described else None
+        from orchestrator.app import init as finding  # loads SSH, which a refusal of the file need not wait for
 
-            draft, unknown = await read_described(described, name)
-            _finish(finding.Found(draft, unknown=unknown), out, as_json=as_json)
-            return
-        if master is None:
-            raise UsageError("name a master, or with --from a file that names the hosts")
-        login = parse_login(master)
+        finding.check_distribution(distribution)
         path = str(key.expanduser().absolute()) if key else ""
-        with make_reporter(quiet=quiet) as reporter:
-            backup = await finding.read_backup(snapshot, reporter) if snapshot else None
-            found = await finding.find_cluster(login, path, name, backup, _confirm, reporter)
-        _finish(found, out, as_json=as_json)
+        if converted:
+            found = finding.Found(converted[0], unknown=converted[1])
+        elif master is None:
+            raise UsageError("name a master, or with --from a file that names the hosts")
+        elif distribution:
+            raise UsageError("--distribution needs --from: a master reports its own distribution")
+        else:
+            login = parse_login(master)
+            with make_reporter(quiet=quiet) as reporter:
+                backup = await finding.read_backup(snapshot, reporter) if snapshot else None
+                found = await finding.find_cluster(login, path, name, backup, _confirm, reporter)
+        draft = finding.with_choices(found.draft, out, name=name, distribution=distribution, key=path)
+        _finish(replace(found, draft=draft), out, as_json=as_json)
 
     run_command(work)  # the inventory is not there yet: no next step can name it
 

@@ -39,13 +39,16 @@ async def opened(
     from orchestrator.adapters.screen.reporters import make_reporter
     from orchestrator.app.cluster import open_cluster
 
+    left_out: list[str] = []
     if isinstance(inventory, Path):
-        inventory = load_inventory(inventory)
+        inventory = load_inventory(inventory, left_out.append)
     inventory = inventory.leave_out(without or ()).without_members(gone or ())
     refuse_other_name(inventory.cluster, confirm)
     if master:
         inventory.master(master)
     with make_reporter(quiet=quiet) as reporter:
+        for sentence in left_out:
+            reporter.note(sentence)
         async with open_cluster(inventory, reporter, workers_later=workers_later, late=late or ()) as cluster:
             try:
                 yield cluster

@@ -6,7 +6,7 @@ import json
 from collections.abc import Iterator
 from typing import Any
 
-from orchestrator.core.inventory.schema import inventory_schema
+from orchestrator.core.inventory.schema import declared_schema
 from orchestrator.distros import DISTROS
 
 HEAD = """\
@@ -22,6 +22,11 @@ use the same schema: `orchestrator schema inventory` prints it. There is a
 - Your `~/.ssh/config` and your agent count. Host keys are always checked; no setting turns that
   off.
 - No password belongs in this file.
+- Short forms: `m1: 10.0.0.1` for a host, a list of addresses for `hosts`, one value for `host_key`
+  or `known_hosts`, and `false` for `off`. Every group except `masters` may be empty.
+- The file is UTF-8, or UTF-16 with a byte order mark. Its limits are 4 MiB, 10,000 hosts, 200,000
+  values and 100 levels. An Ansible inventory may have 2,000 groups in 50 levels, and 100,000 lines
+  or entries in groups.
 """
 
 SECTIONS = (
@@ -53,7 +58,7 @@ LINKS = {
 
 def page() -> str:
     """The whole page."""
-    schema = inventory_schema(DISTROS)
+    schema = declared_schema(DISTROS)
     return HEAD + "".join(_section(schema, *section) for section in SECTIONS)
 
 

@@ -6,8 +6,11 @@ take as text, `as_whole_number` refuses everything except plain decimal digits.
 """
 
 import difflib
+import json
 import re
+import shlex
 from collections.abc import Iterable, Iterator, Mapping
+from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
@@ -90,7 +93,7 @@ def did_you_mean(word: str, known: Iterable[str]) -> str:
 
 
 def _suggestion(word: str, words: list[str]) -> str:
-    near = difflib.get_close_matches(word, words, n=1)
+    near = difflib.get_close_matches(word, words, n=1) or difflib.get_close_matches(word.lower(), words, n=1)
     return f'; did you mean "{near[0]}"?' if near else ""
 
 
@@ -100,6 +103,12 @@ def faults_error(source: str, faults: Iterable[Fault]) -> UsageError:
     lines = [fault.line(source) for fault in ordered]
     message = lines[0] if len(lines) == 1 else "\n  ".join((f"{source} has {len(lines)} faults:", *lines))
     return UsageError(message, program("${EDITOR:-vi}", f"+{ordered[0].mark.line}", source))
+
+
+def meant_truth(value: object) -> str:
+    """Return `true` or `false` for a word that means one of them, else an empty text."""
+    word = str(value).lower()
+    return "true" if word in ("true", "yes", "on") else "false" if word in ("false", "no", "off") else ""
 
 
 def as_text(value: object) -> object:
@@ -157,10 +166,15 @@ def model_faults(
     ``schema`` is the JSON Schema of the model; it says what is known at a place. ``synonyms`` maps words that
     people try to the key they mean.
     """
+    unread = {fault.mark for fault in document.faults}
     for detail in error.errors(include_url=False):
         at_key = detail["loc"][-1:] == ("[key]",)
         path = tuple(part for part in detail["loc"] if part not in _NO_PARTS)
         kind = detail["type"]
+        if kind == "too_short" and detail["input"]:
+            continue  # pydantic counts only the valid entries, and the others have faults of their own
+        if detail["input"] is None and document.values.get(path) in unread:
+            continue  # the value is not empty: the reader has refused it
         if kind == "extra_forbidden":
             yield document.fault(path, _unknown_key(path, schema, synonyms), at_key=True)
         elif kind == "missing":
@@ -182,6 +196,8 @@ def _unknown_key(path: Path, schema: Mapping[str, Any], synonyms: Mapping[str, s
 def _describe(detail: ErrorDetails, place: Mapping[str, Any]) -> str:
     """Describe one of pydantic's value errors; its own words are kept if they help."""
     kind, value, context = detail["type"], detail["input"], detail.get("ctx", {})
+    if correction := _correction(detail):
+        return correction
     if value is None:
         return "is empty; set a value or delete the line"
     if kind == "value_error":
@@ -205,6 +221,22 @@ def _describe(detail: ErrorDetails, place: Mapping[str, Any]) -> str:
     if kind == "too_short":
         return "is empty; at least one entry is required"
     return f"{value}: {detail['msg'][:1].lower()}{detail['msg'][1:]}"
+
+
+def _correction(detail: ErrorDetails) -> str:
+    """Describe a fault with the corrected line, if the meaning is plain."""
+    *above, key = detail["loc"] or ("",)
+    value = detail["input"]
+    if value is None and above[1:] == ["hosts"]:
+        return f"has no address; write `{key}: {{address: {key}}}`, or with its IP address"
+    if key == "sudo" and meant_truth(value):
+        return (
+            f"{value} is not a way to become root; write `sudo: {'auto' if meant_truth(value) == 'true' else 'never'}`"
+        )
+    if detail["type"] == "tuple_type" and isinstance(value, str) and key in ("hook", "undo", "notify"):
+        with suppress(ValueError):
+            return f"expected a list; write `{key}: {json.dumps(shlex.split(value))}`"
+    return ""
 
 
 def _schema_at(schema: Mapping[str, Any], path: Path) -> dict[str, Any]:

@@ -10,7 +10,7 @@ from typing import Annotated, Literal
 from pydantic import BeforeValidator, Field, ValidationError
 
 from orchestrator.core.inventory.document import MarkedDocument, as_whole_number, faults_error, model_faults
-from orchestrator.core.inventory.values import LaptopPath, Line, Name, Period, WholeNumber
+from orchestrator.core.inventory.values import LaptopPaths, Line, Lines, Name, Period, WholeNumber
 from orchestrator.errors import UsageError
 from orchestrator.etcd.frozen import Frozen
 
@@ -25,7 +25,7 @@ class BackupPolicy(Frozen):
     )
     keep: WholeNumber | None = Field(None, ge=1, description="Number of backups of each cluster to keep. Default: all.")
     compress: Literal["zstd", "gzip"] | None = Field(None, description="Compression of new backups.")
-    encrypt_to: tuple[Line, ...] = Field((), description="Public keys (age or SSH) that can decrypt new backups.")
+    encrypt_to: Lines = Field((), description="Public keys (age or SSH) that can decrypt new backups.")
     max_age: Period = Field(
         86400, description="Age from which `fleet status` calls the newest backup too old. Default: 1d."
     )
@@ -34,8 +34,7 @@ class BackupPolicy(Frozen):
 class ClusterGroup(BackupPolicy):
     """Clusters with the same labels and the same place for their backups."""
 
-    inventories: tuple[LaptopPath, ...] = Field(
-        min_length=1,
+    inventories: LaptopPaths = Field(
         description="Their inventories: files, folders, or patterns such as prod-*.yml, relative to this file.",
     )
     labels: dict[Name, Name] = Field(default_factory=dict, description="Labels, to choose clusters with `--label`.")
@@ -53,6 +52,8 @@ class FleetFile(Frozen):
 
 def parse_fleet(document: MarkedDocument, source: str) -> FleetFile:
     """Parse the file of a fleet. Raises UsageError with every fault, each `file:line:column path: what`."""
+    if document.data is None and document.faults:
+        raise faults_error(source, document.faults)
     faults = [*document.faults]
     try:
         found = FleetFile.model_validate(document.data)

@@ -22,7 +22,10 @@ from orchestrator.core.inventory.document import (
     model_faults,
 )
 from orchestrator.core.inventory.inventory import Host, Inventory, Role
-from orchestrator.core.inventory.schema import inventory_schema
+from orchestrator.core.inventory.schema import declared_schema
+from orchestrator.core.inventory.shorthand import expand_shorthand
+from orchestrator.core.inventory.values import MOST_HOSTS
+from orchestrator.errors import UsageError
 
 _GROUPS = {
     "masters": Role.MASTER,
@@ -78,7 +81,10 @@ def parse_inventory(document: MarkedDocument, source: str, distros: Mapping[str,
     """
     if document.data is None and document.faults:
         raise faults_error(source, document.faults)
+    document = expand_shorthand(document)
     entries = _entries(document.data)
+    if len(entries) > MOST_HOSTS:
+        raise UsageError(f"{source} exceeds the limit of {MOST_HOSTS:,} hosts")
     faults = [*document.faults, *_model_faults(document, distros), *_misplaced_api_servers(document, distros)]
     for rule in (_repeated_names, _same_addresses, _same_nodes, _wrong_jumps):
         faults += rule(entries, document)
@@ -104,7 +110,7 @@ def _model_faults(document: MarkedDocument, distributions: Collection[str]) -> I
     try:
         InventoryDocument.model_validate(document.data, context={"distributions": tuple(distributions)})
     except ValidationError as error:
-        yield from model_faults(error, document, inventory_schema(distributions), _SYNONYMS)
+        yield from model_faults(error, document, declared_schema(distributions), _SYNONYMS)
 
 
 def _entries(data: object) -> tuple[_Entry, ...]:

@@ -8,9 +8,12 @@ from typing import Annotated
 from pydantic import AfterValidator, BeforeValidator, Field, ValidationInfo, WithJsonSchema
 from pydantic_core import PydanticCustomError
 
-from orchestrator.core.inventory.document import as_text, as_whole_number
+from orchestrator.core.inventory.document import as_text, as_whole_number, meant_truth
 from orchestrator.core.text import seconds_of
 from orchestrator.errors import UsageError
+
+MOST_HOSTS = 10_000
+"""In one inventory: twice the Nodes that Kubernetes supports."""
 
 _TEXT = BeforeValidator(as_text)
 _NUMBER = BeforeValidator(as_whole_number)
@@ -61,6 +64,16 @@ def is_host_path(text: str) -> bool:
     return re.fullmatch(_PATH_PATTERN, text) is not None
 
 
+def is_user_name(text: str) -> bool:
+    """Return whether an inventory accepts this text as a login name."""
+    return re.fullmatch(_USER_PATTERN, text) is not None
+
+
+def is_host_key(text: str) -> bool:
+    """Return whether an inventory accepts this text as a host key."""
+    return re.fullmatch(_KEY_PATTERN, text) is not None
+
+
 def host_path(value: str) -> str:
     """Accept an absolute, normalised path. Raises ValueError with the path that was probably meant."""
     if re.fullmatch(_PATH_PATTERN, value):
@@ -100,12 +113,22 @@ MOST_REVISIONS = 10**15
 """By which one restore may raise the revision: an int64 still has room for thousands of them."""
 
 
+FALSE_WORDS = ("false", "False", "FALSE")
+TRUE_WORDS = ("true", "True", "TRUE")
+
+
+def _meant_bump(value: object) -> str:
+    return "off" if meant_truth(value) == "false" else "auto"
+
+
 def _bump(value: object) -> object:
     """auto, off, or a number of revisions. Raises ValueError."""
     if value in ("auto", "off"):
         return value
-    if value is False:  # YAML 1.1 reads off as false
+    if value is False or value in FALSE_WORDS:  # YAML 1.1 reads off as false
         return "off"
+    if meant_truth(value) or str(value).lower() == "auto":
+        raise ValueError(f"{value} is not auto, off, or a number; write `bump_revision: {_meant_bump(value)}`")
     count = as_whole_number(value)
     if type(count) is not int or not 1 <= count <= MOST_REVISIONS:
         raise ValueError(f"{value} is not auto, off, or a number of revisions from 1 to {MOST_REVISIONS}")
@@ -114,8 +137,10 @@ def _bump(value: object) -> object:
 
 def _truth(value: object) -> object:
     """Accept true or false. Raises ValueError."""
-    if isinstance(value, str) and value in ("true", "false"):
-        return value == "true"
+    if isinstance(value, str) and value in (*TRUE_WORDS, *FALSE_WORDS):
+        return value in TRUE_WORDS
+    if isinstance(value, str) and meant_truth(value):
+        raise ValueError(f"{value} is neither true nor false; write {meant_truth(value)}")
     if not isinstance(value, bool):
         raise ValueError(f"{value} is neither true nor false")  # noqa: TRY004 - pydantic collects ValueError
     return value
@@ -138,6 +163,10 @@ def _checked_program(argv: tuple[str, ...]) -> tuple[str, ...]:
             f"{_quoted(argv[0])} is not a program (expected an absolute path, or the name of a program on the PATH)"
         )
     return argv
+
+
+def _as_list(value: object) -> object:
+    return [value] if isinstance(value, str) else value
 
 
 def _none_is_absent(value: object) -> object:
@@ -185,6 +214,9 @@ Bump = Annotated[
 ]
 Truth = Annotated[bool, BeforeValidator(_truth), WithJsonSchema({"type": "boolean"})]
 Line = Annotated[str, _TEXT, _matching(_ARGUMENT_PATTERN, "single-line argument"), _schema(_ARGUMENT_PATTERN)]
+_ONE_OR_MANY = WithJsonSchema({"type": ["array", "string"], "items": {"type": "string"}})
+Lines = Annotated[tuple[Line, ...], BeforeValidator(_as_list), _ONE_OR_MANY]
+LaptopPaths = Annotated[tuple[LaptopPath, ...], Field(min_length=1), BeforeValidator(_as_list), _ONE_OR_MANY]
 Period = Annotated[int, BeforeValidator(_period), WithJsonSchema({"type": "string", "pattern": "^[0-9]+[smhd]$"})]
 """A period in seconds."""
 Argv = Annotated[

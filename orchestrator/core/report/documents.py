@@ -164,7 +164,7 @@ class RunsDocument(Document):
 class InitDocument(Document):
     """The inventory that `init` has written: the address of each host by group, and why some cannot be reached.
     ``unknown`` are sentences about what etcd did not report. ``etcd`` is what starts it, if ``distribution`` does not
-    say it."""
+    say it. ``left_out`` names what the converted file has and the inventory lacks. ``volumes`` is the chosen policy."""
 
     kind: Literal["init"] = "init"
     path: str
@@ -174,6 +174,9 @@ class InitDocument(Document):
     hosts: dict[str, dict[str, str]]
     silent: dict[str, str]
     unknown: tuple[str, ...]
+    left_out: tuple[str, ...] = ()
+    distribution_guessed: bool = False
+    volumes: str = "none"
 
 
 class ErrorDocument(Document):

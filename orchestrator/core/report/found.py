@@ -14,11 +14,17 @@ def found_lines(
 ) -> Iterator[tuple[str, str]]:
     """The file, the cluster, its hosts, and what to correct in the file."""
     yield "wrote", path
-    yield "cluster", f"{draft.cluster} ({draft.distribution}); you type this name to confirm a restore"
+    known = "" if draft.guess else f" ({draft.distribution})"
+    yield "cluster", f"{draft.cluster}{known}; you type this name to confirm a restore"
+    if draft.guess:
+        yield "guessed", f"`distribution: {draft.distribution}` ({draft.guess}); correct it if it is wrong"
     if draft.etcd:
         yield "etcd", draft.etcd
     for group, hosts in draft.groups:
         yield group.replace("_", " "), listed([host.name for host in hosts])
+    yield "chose", "`volumes: none`: a restore leaves persistent volumes as they are; `pause` lets you put them back"
+    for sentence in draft.left_out:
+        yield "left out", sentence
     for sentence in unknown:
         yield "unknown", sentence
     for why in silent.values():
@@ -35,4 +41,6 @@ def found_json(path: str, draft: Draft, silent: Mapping[str, str], unknown: Sequ
         hosts={group: {host.name: host.address for host in hosts} for group, hosts in draft.groups},
         silent=dict(silent),
         unknown=tuple(unknown),
+        left_out=draft.left_out,
+        distribution_guessed=bool(draft.guess),
     )

@@ -81,9 +81,29 @@ def test_pods_of_the_job_share_the_fleet(clusters: int) -> None:
         ("  - {inventories: [a.yml], max_age: soon}\n", "invalid period 'soon'"),
         ("  - {inventories: [a.yml], compress: lzma}\n", "lzma is not one of zstd, gzip"),
         ("  - {inventories: []}\n", "is empty"),
+        ("  - {inventories: [a.yml], backups: ~nobody-of-that-name/b}\n", "backups: the home directory"),
+        ("  - {inventories: [~nobody-of-that-name/a.yml]}\n", "inventories[0]: the home directory"),
+        ("  - {inventories: [a.yml], backups: 'ftp://a/b'}\n", "unsupported scheme"),
     ],
 )
 def test_faults_name_their_place(tmp_path: Path, text: str, said: str) -> None:
     with pytest.raises(UsageError, match=r"fleet\.yml:3:") as caught:
         load_fleet(written(tmp_path, text))
     assert said in caught.value.message
+
+
+@pytest.mark.parametrize(
+    "text", ["  - {inventories: [a.yml], max_age: 1w}\n", "  - inventories: [no]\n", "  - {a\n", "  - !x y\n"]
+)
+def test_one_fault_adds_no_second_one(tmp_path: Path, text: str) -> None:
+    with pytest.raises(UsageError) as caught:
+        load_fleet(written(tmp_path, text))
+    assert len(caught.value.message.splitlines()) == 1
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+def test_encodings_line_ends_and_single_values(tmp_path: Path, encoding: str) -> None:
+    file = written(tmp_path, "  -   inventories :  lab  \n\n      encrypt_to: age1abc\n")
+    file.write_text(file.read_text(), encoding, newline="\r\n")
+    (cluster,) = load_fleet(file)
+    assert (cluster.inventory, cluster.policy.encrypt_to) == (str(tmp_path / "lab/x.yml"), ("age1abc",))

@@ -160,7 +160,7 @@ TEXTS = (
     Case(
         "a hook for a shell",
         "policies: {volumes: {hook: put -a, on: laptop}}",
-        ("4:28 policies.volumes.hook: expected a list ([one, two] or lines that start with a dash)",),
+        ('4:28 policies.volumes.hook: expected a list; write `hook: ["put", "-a"]`',),
         4,
     ),
     Case(
@@ -196,7 +196,7 @@ TEXTS = (
     Case(
         "neither true nor false",
         "policies: {volumes: {hook: [put], on: laptop, rerunnable: yes}}",
-        ("4:59 policies.volumes.rerunnable: yes is neither true nor false",),
+        ("4:59 policies.volumes.rerunnable: yes is neither true nor false; write true",),
         4,
     ),
     Case(
@@ -237,8 +237,8 @@ TEXTS = (
         5,
     ),
     Case(
-        "text for a list",
-        "defaults: {known_hosts: hosts}",
+        "mapping for a list",
+        "defaults: {known_hosts: {a: b}}",
         ("5:25 defaults.known_hosts: expected a list ([one, two] or lines that start with a dash)",),
         5,
     ),
@@ -324,10 +324,7 @@ KEYS = (
     Case(
         "tag",
         "cluster: !vault prod-1",
-        (
-            "2:10 cluster: is empty; set a value or delete the line",
-            "2:10 cluster: the tag !vault is not supported; write the plain value",
-        ),
+        ("2:10 cluster: the tag !vault is not supported; write the plain value",),
         2,
     ),
 )
@@ -438,13 +435,21 @@ WHOLE = (
     Case("two colons", "a: b: c\n", ("1:5 not YAML: mapping values are not allowed here",)),
     Case("no such anchor", "a: *b\n", ("1:4 not YAML: found undefined alias 'b'",)),
     Case("control character", "a: 1\nb: \x01\n", ("2:4 character U+0001 is not allowed in YAML",)),
-    Case("too deep", "[" * 5000, ("1:1 nested too deep; an alias may be inside its own anchor",)),
-    Case("alias in its anchor", "&a {x: *a}\n", ("1:1 nested too deep; an alias may be inside its own anchor",)),
-    Case("merge of itself", "&a {<<: *a}\n", ("1:1 nested too deep; an alias may be inside its own anchor",)),
+    Case("too deep", "- " * 500_000, ("1:1 exceeds the limit of 100 levels; an alias may be inside its own anchor",)),
+    Case(
+        "alias in its anchor",
+        "&a {x: *a}\n",
+        ("1:1 exceeds the limit of 100 levels; an alias may be inside its own anchor",),
+    ),
+    Case(
+        "merge of itself",
+        "&a {<<: *a}\n",
+        ("1:1 exceeds the limit of 100 levels; an alias may be inside its own anchor",),
+    ),
     Case(
         "aliases that unfold to ten billion",
         "a0: &a0 [x]\n" + "".join(f"a{n}: &a{n} [{', '.join([f'*a{n - 1}'] * 10)}]\n" for n in range(1, 11)),
-        ("1:1 nested too deep; an alias may be inside its own anchor",),
+        ("1:1 exceeds the limit of 200,000 values, counting each alias as its content",),
     ),
     Case(
         "no masters",

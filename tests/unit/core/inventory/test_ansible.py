@@ -6,8 +6,10 @@ import json
 
 import pytest
 
+from orchestrator.adapters.inventory_file import load_draft
 from orchestrator.adapters.yaml import read_yaml
-from orchestrator.core.inventory.ansible import draft_of, is_ansible, read_groups
+from orchestrator.core.inventory.ansible import draft_of, is_ansible
+from orchestrator.core.inventory.ansible_groups import read_groups
 from orchestrator.core.inventory.draft import Draft, DraftHost
 from orchestrator.core.inventory.login import Login
 from orchestrator.errors import UsageError
@@ -77,6 +79,7 @@ LISTED = json.dumps(
                     "node3": {"ip": "10.3.0.3"},
                     "node4": {},
                     "node5": {},
+                    "bastion": {"ansible_host": "x"},
                 }.items()
             }
         },
@@ -90,9 +93,9 @@ LISTED = json.dumps(
 
 
 def drafted(text: str, name: str = "prod") -> tuple[Draft, tuple[str, ...]]:
-    data = read_yaml(text).data
+    data = read_yaml(text, as_ansible=True).data
     assert is_ansible(text, data)
-    return draft_of(read_groups(text, data), name, "kubeadm")
+    return draft_of(read_groups(text, data), name)
 
 
 @pytest.mark.parametrize("text", [INI, YAML, LISTED], ids=["ini", "yaml", "json"])
@@ -104,13 +107,16 @@ def test_every_format(text: str) -> None:
             login=Login("ops", "", 2222),
             key="~/.ssh/prod",
             masters=(
-                DraftHost("node1", "95.54.0.12"),
-                DraftHost("node2", "95.54.0.13"),
-                DraftHost("node3", "10.3.0.3"),
+                DraftHost("node1", "95.54.0.12", jump="bastion"),
+                DraftHost("node2", "95.54.0.13", jump="bastion"),
+                DraftHost("node3", "node3", jump="bastion"),
             ),
-            workers=(DraftHost("node4", "node4"), DraftHost("node5", "node5")),
+            workers=(DraftHost("node4", "node4", jump="bastion"), DraftHost("node5", "node5", jump="bastion")),
+            bastions=(DraftHost("bastion", "x"),),
+            guess="the file looks like kubespray's",
+            left_out=("ip of node3: without ansible_host, Ansible connects to the host's name",),
         ),
-        ("the bastion bastion: write it under `bastions`",),
+        (),
     )
 
 
@@ -133,5 +139,96 @@ def test_apostrophes_are_text_but_on_a_hosts_line() -> None:
 
 
 def test_our_own_inventory_is_not_taken_for_one() -> None:
-    for text in ("format: 1\nmasters: {hosts: {}}\n", "cluster: c\nmasters: {hosts: {a: {address: b}}}\n"):
+    for text in (
+        "format: 1\nmasters: {hosts: {}}\n",
+        "masters: {hosts: {a: {address: b}}}\n",
+        "masters: {hosts: {a: b}}\n",
+        "masters: {hosts: [a]}\n",
+        "defaults: {user: ops}\nmasters: {hosts: {a: }}\n",
+        "format: 1\nmasters: {\n  [a]\n",
+    ):
         assert not is_ansible(text, read_yaml(text).data)
+
+
+def logins(text: str) -> dict[str, str]:
+    """Return each host's route in the written file, as `ssh -J` takes it."""
+    inventory = load_draft(drafted(text)[0], "test")
+    return {
+        host.name: ",".join(f"{hop.user}@{hop.address}:{hop.port}" for hop in (*inventory.jumps(host), host))
+        for host in (*inventory.stopped, *inventory.workers)
+    }
+
+
+@pytest.mark.parametrize(
+    ("line", "route"),
+    [
+        ("ansible_host=new ansible_ssh_host=old ansible_ssh_user=u ansible_ssh_port=2", "u@old:2"),
+        ("ansible_host='{{ inventory_hostname }}.{{zone}}' zone=lan", "ops@a.lan:None"),
+        ("ansible_ssh_common_args='-o ProxyJump=u@j:2'", "u@j:2,ops@a:None"),
+        ("ansible_ssh_extra_args='-J j,u@k'", "None@j:None,u@k:None,ops@a:None"),
+        ("""ansible_ssh_common_args='-o ProxyCommand="ssh -qW %h:%p -p 2 u@j"' """, "u@j:2,ops@a:None"),
+        ("""ansible_ssh_common_args='-o "proxycommand ssh -l u j nc %h %p" -J k' """, "u@j:None,ops@a:None"),
+        ("ansible_ssh_args='-l first' ansible_ssh_common_args='-oPort=2 -l last'", "first@a:2"),
+    ],
+)
+def test_each_host_keeps_its_own_route(line: str, route: str) -> None:
+    text = f"[etcd]\na {line}\nb\n[all:vars]\nansible_user=ops\n"
+    assert logins(text) == {"a": route, "b": "ops@b:None"}
+    assert drafted(text)[0].left_out == ()
+
+
+@pytest.mark.parametrize(
+    ("masters", "workers"), [("master", "node"), ("K8s-Masters", "k8s_workers"), ("controlplane", "worker_nodes")]
+)
+def test_other_names_of_groups(masters: str, workers: str) -> None:
+    draft, _ = drafted(f"[{masters}]\nm\n[{workers}]\nw\n[gpu]\ng\n")
+    assert (draft.masters, draft.workers) == ((DraftHost("m", "m"),), (DraftHost("w", "w"),))
+    assert [sentence.partition(":")[0] for sentence in draft.left_out] == ["g (in the group gpu)"]
+
+
+def test_what_is_left_out_is_named_without_its_value() -> None:
+    draft, unknown = drafted("""
+etcd:
+  vars: {ansible_become_password: s3cret, ansible_become: true, ansible_python_interpreter: auto}
+  hosts:
+    a: {ansible_user: !vault "$ANSIBLE_VAULT;1.1;AES256 s3cret", ansible_port: ssh, ansible_become_method: su}
+    b: {ansible_host: "{{ b_ip }}", ansible_ssh_common_args: -o ProxyCommand='tunnel s3cret %h'}
+masters:
+  hosts: {alias: {ansible_host: A}}
+""")
+    assert [sentence.partition(":")[0] for sentence in draft.left_out] == [
+        "the host alias",
+        "ansible_become_method of a",
+        "ansible_become_password of a, b",
+        "ansible_user of a",
+        "the port of a",
+        "the ssh option ProxyCommand of b",
+    ]
+    assert "address of b: ansible_host is an unresolved template ({{ b_ip }})" in unknown[0]
+    assert "s3cret" not in repr(draft)
+    assert [host.address for host in load_draft(draft, "test").hosts] == ["a", "b"]
+
+
+def test_kubeasz_has_units_and_its_own_node_names() -> None:
+    draft, _ = drafted("[etcd]\n10.0.0.1\n[kube_master]\n10.0.0.1 k8s_nodename='m-01'\n")
+    assert (draft.distribution, bool(draft.guess), draft.masters[0].node) == ("systemd", True, "m-01")
+
+
+@pytest.mark.parametrize(
+    ("text", "message"),
+    [
+        ("[etcd]\nw[1:100000000]\n", "limit of 10,000 hosts"),
+        ("[etcd]\nw[0:999][0:999][0:999]\n", "limit of 10,000 hosts"),
+        ("[etcd]\n" + "w[1:9999]\n" * 1000, "limit of 100,000 entries"),
+        ("".join(f"[g{n}:children]\n" + f"g{n + 1}\n" * 10 for n in range(12)), "limit of 100,000 entries"),
+        ("".join(f"[g{n}:children]\ng{n + 1}\n" for n in range(1500)), "limit of 50 levels"),
+        ("".join(f"[g{n}]\n" for n in range(3000)), "limit of 2,000 groups"),
+        ("[etcd:children]\na\n[a:children]\netcd\n", "form a circle"),
+        ("[etcd]\nw[1:c]\n", "invalid range"),
+        ("[etcd]\na\n[ kube_node ]\nw\n", "line 3: expected"),
+    ],
+    ids=lambda text: text[:20],
+)
+def test_limits_and_faults_are_named(text: str, message: str) -> None:
+    with pytest.raises(UsageError, match=message):
+        drafted(text)

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from orchestrator.adapters.inventory_file import load_inventory
+from orchestrator.adapters.inventory_file import load_draft, load_inventory
 from orchestrator.adapters.yaml import read_yaml
 from orchestrator.app.described import read_described
 from orchestrator.core.inventory.described import Kind, draft_of_nodes, kind_of
@@ -47,12 +47,38 @@ def test_each_file_is_called_what_it_is(kind: Kind, tmp_path: Path) -> None:
             load_inventory(file)
 
 
-def test_an_inventory_of_ansible_with_a_bastion_is_to_be_converted(tmp_path: Path) -> None:
-    """Which hosts are behind it is written nowhere."""
-    file = tmp_path / "hosts.ini"
-    file.write_text("[etcd]\nnode1\n[bastion]\njump\n")
-    with pytest.raises(UsageError, match="is an inventory of Ansible"):
+def test_ansible_inventory_is_used_directly_only_if_every_address_is_known(tmp_path: Path) -> None:
+    file, notes = tmp_path / "hosts.ini", list[str]()
+    file.write_text("[etcd]\nmaster1\n[bastion]\njump\n[web]\nshop\n")
+    inventory = load_inventory(file, notes.append)
+    # The cluster's name is part of its backups' names, so `-i` keeps the one that `init` would replace.
+    assert (inventory.cluster, inventory.masters[0].jump) == ("master", inventory.bastions[0].name)
+    assert len(notes) == 1 and "shop (in the group web)" in notes[0]
+    file.write_text("[etcd]\nm1 ansible_host={{ip}}\n")
+    with pytest.raises(UsageError, match="does not give the address of m1"):
         load_inventory(file)
+
+
+async def test_kubeones_bastion_and_static_workers(tmp_path: Path) -> None:
+    key = "ssh-ed25519 AAAA"
+    gate = {"bastion": "192.0.2.9", "bastion_port": 2200, "bastion_host_key": key, "ssh_private_key_file": "id"}
+    outputs = {
+        "kubeone_hosts": {"control_plane": {**CONTROL_PLANE, **gate, "hostnames": ["cp-0"]}},
+        "kubeone_static_workers": {"a": {"private_address": ["10.0.0.9"], "hostnames": ["w"], "ssh_user": "core"}},
+        "kubeone_workers": {"pool": {}},
+    }
+    file = tmp_path / "tf.json"
+    file.write_text(json.dumps({name: {"type": "object", "value": value} for name, value in outputs.items()}), "utf-16")
+    draft, _ = await read_described(file, "")
+    assert [
+        (host.name, host.user, host.port, host.jump, host.key, host.host_key) for host in load_draft(draft, "").hosts
+    ] == [
+        ("cp-0", "ubuntu", 2222, "bastion", str(tmp_path / "id"), ()),
+        ("10.0.0.2", "ubuntu", 2222, "bastion", str(tmp_path / "id"), ()),
+        ("w", "core", None, None, None, ()),
+        ("bastion", "ubuntu", 2200, None, str(tmp_path / "id"), (key,)),
+    ]
+    assert draft.left_out[0].startswith("the workers pool:")
 
 
 async def test_terraforms_output_for_kubeone(tmp_path: Path) -> None:
@@ -82,7 +108,7 @@ def node(name: str, address: str, **labels: str) -> dict[str, Any]:
 
 def test_nodes_of_a_cluster_by_their_role() -> None:
     master = node("m-1", "10.0.0.1", **{"node-role.kubernetes.io/control-plane": ""})
-    draft = draft_of_nodes([node("w-1", "10.0.0.9"), master], "", "kubeadm")
+    draft = draft_of_nodes([node("w-1", "10.0.0.9"), master], "")
     assert (draft.masters, draft.workers) == ((DraftHost("m-1", "10.0.0.1"),), (DraftHost("w-1", "10.0.0.9"),))
 
 

@@ -8,7 +8,7 @@ import pytest
 
 from orchestrator.adapters.templates import read_templates
 from orchestrator.adapters.yaml import read_yaml
-from orchestrator.core.inventory.draft import Draft, DraftHost, cluster_name
+from orchestrator.core.inventory.draft import Draft, DraftHost, cluster_name, distinctive_name
 from orchestrator.core.inventory.draft_text import text_of
 from orchestrator.core.inventory.inventory import Inventory, Role
 from orchestrator.core.inventory.login import Login, parse_login
@@ -96,3 +96,20 @@ def test_logins_as_ssh_takes_them(typed: str, login: Login) -> None:
 def test_other_logins_are_refused(typed: str) -> None:
     with pytest.raises(UsageError, match="is not a login"):
         parse_login(typed)
+
+
+@pytest.mark.parametrize(
+    ("cluster", "file_stem", "name"),
+    [
+        ("prod-cp", "other", "prod-cp"),
+        ("master", "prod-1", "prod-1"),
+        *((generic, "orchestrator", "cluster-203.0.113.7") for generic in ("master", "k8s-Control-Plane", "m", "node")),
+    ],
+)
+def test_init_does_not_name_a_cluster_after_a_role(cluster: str, file_stem: str, name: str) -> None:
+    assert distinctive_name(Draft(cluster, "kubeadm", Login("", "", None), "", MASTERS), file_stem) == name
+
+
+def test_left_out_names_stay_comments() -> None:
+    draft = Draft("prod", "kubeadm", Login("", "", None), "", MASTERS, left_out=("a\ndefaults: {user: root}",))
+    assert read(draft).masters[0].user is None

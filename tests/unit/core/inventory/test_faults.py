@@ -63,7 +63,8 @@ def test_snapshot_given_by_mistake(tmp_path: Path) -> None:
     file = tmp_path / "snapshot.db"
     with file.open("wb") as stream:
         stream.truncate(5 << 20)
-    assert _error_of(file).message == f"{file} is too large for an inventory: name a YAML file with -i"
+    assert _error_of(file).message == f"the inventory {file} exceeds the limit of 4 MiB"
+    assert _error_of(Path("/dev/zero")).message == "the inventory /dev/zero exceeds the limit of 4 MiB"
 
 
 def test_home_folder_of_unknown_user(tmp_path: Path) -> None:

@@ -1,0 +1,259 @@
+"""Parse Ansible's inventories into groups and variables: INI, YAML, and the JSON of `ansible-inventory --list`.
+
+Source: ansible-core 2.19, plugins/inventory/{__init__,ini,yaml}.py, inventory/helpers.py and vars/manager.py.
+"""
+
+from __future__ import annotations
+
+import ast
+import re
+import shlex
+import string
+import warnings
+from collections import ChainMap
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field
+
+from orchestrator.core.inventory.values import MOST_HOSTS
+from orchestrator.errors import UsageError
+
+MOST_GROUPS = 2_000
+MOST_ENTRIES = 100_000
+"""Of hosts and groups within groups, counting every repetition."""
+MOST_LEVELS = 50
+VAULT = "$ANSIBLE_VAULT"
+SECTION = re.compile(r"^[ \t]*\[([^:\]\s]+)(?::(\w+))?\][ \t\r]*(?:#.*)?$", re.MULTILINE)
+_RANGE = re.compile(r"\[([0-9]{0,18}|[A-Za-z]):([0-9]{1,18}|[A-Za-z])(?::([1-9][0-9]{0,17}))?\]")
+_LONGEST_PATTERN = 300
+
+Variables = dict[str, str]
+"""Variables as text. An empty text stands for null, and for a list or a mapping."""
+
+
+@dataclass(slots=True)
+class Group:
+    """One group: its own hosts, its child groups, and its variables from the inventory file and from `group_vars`."""
+
+    hosts: dict[str, None] = field(default_factory=dict)
+    children: list[str] = field(default_factory=list)
+    variables: Variables = field(default_factory=dict)
+    from_files: Variables = field(default_factory=dict)
+
+
+@dataclass(slots=True)
+class Groups:
+    """An inventory: its groups, each host's own variables, and the defaults from ansible.cfg."""
+
+    groups: dict[str, Group] = field(default_factory=lambda: {"all": Group()})
+    hosts: dict[str, Variables] = field(default_factory=dict)
+    defaults: Variables = field(default_factory=dict)
+    entries: int = 0
+
+    def group(self, name: str) -> Group:
+        """Return a group, and create it if it is new. Raises UsageError at the limit."""
+        if name not in self.groups:
+            _check_limit(len(self.groups), MOST_GROUPS, "groups")
+            self.groups[name] = Group()
+        return self.groups[name]
+
+    def add_hosts(self, group: Group, pattern: str, variables: Variables) -> None:
+        """Add the hosts of a pattern such as `node[01:03]:2222`. Raises UsageError."""
+        _check_limit(len(pattern), _LONGEST_PATTERN, "characters in a host's name")
+        names, port = _split_port(pattern)
+        for host in _expand(names):
+            self.entries += 1
+            _check_limit(self.entries, MOST_ENTRIES, "entries in groups")
+            # Ansible takes the port only from the line that names a host first.
+            self.hosts.setdefault(host, {"ansible_port": port} if port else {}).update(variables)
+            _check_limit(len(self.hosts), MOST_HOSTS, "hosts")
+            group.hosts[host] = None
+
+    def members(self, name: str) -> list[str]:
+        """Return the hosts of a group and of all groups below it."""
+        return list(dict.fromkeys(host for below in self._descendants(name, {}) for host in self.groups[below].hosts))
+
+    def _descendants(self, name: str, seen: dict[str, None]) -> dict[str, None]:
+        if name not in seen:
+            seen[name] = None
+            for child in self.groups[name].children:
+                self._descendants(child, seen)
+        return seen
+
+    def depths(self) -> dict[str, int]:
+        """Return each group's longest distance from `all`. Raises UsageError for a circle, and at the limits."""
+        depths = dict.fromkeys(self.groups, 1) | {"all": 0}
+        children = {child for group in self.groups.values() for child in group.children}
+        pending: list[tuple[str, ...]] = [(name,) for name in self.groups if name not in children]
+        reached: set[str] = set()
+        entries = 0
+        while pending:
+            *above, name = path = pending.pop()
+            if name in above:
+                raise UsageError(f"the group {name} is among its own children")
+            entries += len(self.groups[name].children)
+            _check_limit(entries, MOST_ENTRIES, "entries in groups, counting each repeated child group")
+            _check_limit(len(path), MOST_LEVELS, "levels of child groups")
+            reached.add(name)
+            depths[name] = max(depths[name], len(path) - (path[0] == "all"))
+            pending += [(*path, child) for child in self.groups[name].children]
+        if unreached := sorted(self.groups.keys() - reached):
+            raise UsageError(f"the children of these groups form a circle: {', '.join(unreached)}")
+        return depths
+
+    def variables(self) -> dict[str, ChainMap[str, str]]:
+        """Return each host's variables. A child group overrides its parents; among groups of one depth, the higher
+        `ansible_group_priority` wins, then the later name. `group_vars` override the file, and a host all groups."""
+        depths = self.depths()
+        memberships: dict[str, list[str]] = {host: ["all"] for host in self.hosts}
+        for name in sorted(self.groups, key=lambda name: (depths[name], _priority(self.groups[name]), name)):
+            if name != "all" and (self.groups[name].variables or self.groups[name].from_files):
+                for host in self.members(name):
+                    memberships[host].append(name)
+        inherited: dict[tuple[str, ...], Variables] = {}
+        for names in {tuple(names) for names in memberships.values()}:
+            layers = [self.groups[name].variables for name in names] + [self.groups[name].from_files for name in names]
+            inherited[names] = {key: value for layer in layers for key, value in layer.items()}
+        return {
+            host: ChainMap(own, inherited[tuple(memberships[host])], self.defaults) for host, own in self.hosts.items()
+        }
+
+
+def read_groups(text: str, data: object) -> Groups:
+    """Parse an inventory of any format; ``data`` is its content if it is YAML or JSON. Raises UsageError."""
+    inventory = Groups()
+    if isinstance(data, Mapping):
+        for name, body in data.items():
+            if name != "_meta":
+                _read_group(inventory, str(name), body)
+        for host, variables in as_mapping(as_mapping(data.get("_meta")).get("hostvars")).items():
+            if host in inventory.hosts:
+                inventory.hosts[host] |= as_variables(variables)
+    else:
+        _read_sections(inventory, text)
+    inventory.depths()
+    return inventory
+
+
+def as_mapping(value: object) -> Mapping[str, object]:
+    """Return a mapping unchanged, and an empty one for any other value."""
+    return value if isinstance(value, Mapping) else {}
+
+
+def as_variables(value: object) -> Variables:
+    """Convert a mapping of YAML or JSON to variables."""
+    return {str(name): _as_text(item) for name, item in as_mapping(value).items()}
+
+
+def _as_text(value: object) -> str:
+    if isinstance(value, Mapping):
+        return VAULT if "__ansible_vault" in value else str(value.get("__ansible_unsafe", ""))
+    return "" if value is None or isinstance(value, list) else str(value)
+
+
+def _check_limit(number: int, limit: int, what: str) -> None:
+    if number > limit:
+        raise UsageError(f"the inventory exceeds the limit of {limit:,} {what}")
+
+
+def _priority(group: Group) -> int:
+    priority = group.variables.get("ansible_group_priority", "")
+    return int(priority) if re.fullmatch(r"-?[0-9]{1,18}", priority) else 1
+
+
+def _read_group(inventory: Groups, name: str, body: object) -> None:
+    """Add a group of the YAML format, and the groups that are written within it."""
+    group = inventory.group(name)
+    for key, value in as_mapping(body).items():
+        if key == "vars":
+            group.variables |= as_variables(value)
+        elif key == "hosts":
+            for pattern, variables in _by_name(value).items():
+                inventory.add_hosts(group, str(pattern), as_variables(variables))
+        elif key == "children":
+            for child, child_body in _by_name(value).items():
+                group.children.append(str(child))
+                _read_group(inventory, str(child), child_body)
+
+
+def _by_name(value: object) -> Mapping[str, object]:
+    if isinstance(value, list):
+        return dict.fromkeys(map(str, value))
+    return {value: None} if isinstance(value, str) else as_mapping(value)
+
+
+def _read_sections(inventory: Groups, text: str) -> None:
+    """Add the groups of the INI format. An error has the line's number but not its text, which may hold a password."""
+    group, kind = inventory.group("ungrouped"), "hosts"
+    lines = text.splitlines()
+    _check_limit(len(lines), MOST_ENTRIES, "lines")
+    for number, line in enumerate(map(str.strip, lines), 1):
+        if not line or line.startswith((";", "#")):
+            continue
+        try:
+            if section := SECTION.match(line):
+                group, kind = inventory.group(section[1]), section[2] or "hosts"
+            _read_line(inventory, group, kind, "" if section else line)
+        except ValueError as error:
+            raise UsageError(f"cannot read the line {number}: {error}") from error
+
+
+def _read_line(inventory: Groups, group: Group, kind: str, line: str) -> None:
+    """Add one line of a section; an empty line checks only the section's kind. Raises ValueError."""
+    if kind not in ("hosts", "children", "vars") or (line.startswith("[") and line.endswith("]")):
+        raise ValueError("expected [GROUP], [GROUP:children] or [GROUP:vars], without blanks")
+    if not line:
+        return
+    if kind == "children":
+        child = line.partition("#")[0].strip()
+        inventory.group(child)
+        group.children.append(child)
+    elif kind == "vars":
+        group.variables.update([_assignment(line)])
+    else:
+        pattern, *words = shlex.split(line, comments=True) if re.search(r"[\"'#\\]", line) else line.split()
+        inventory.add_hosts(group, pattern, dict(map(_assignment, words)))
+
+
+def _assignment(text: str) -> tuple[str, str]:
+    """Parse `NAME=VALUE`. Ansible reads the value as a Python literal if it is one. Raises ValueError."""
+    name, equals, value = (part.strip() for part in text.partition("="))
+    if not equals:
+        raise ValueError("expected NAME=VALUE")
+    if not re.match(r"[\"']|None|[0-9]+\s", value):
+        return name, value
+    try:
+        with warnings.catch_warnings(action="ignore"):
+            return name, _as_text(ast.literal_eval(value))
+    except (ValueError, SyntaxError, TypeError, RecursionError, MemoryError):
+        return name, value
+
+
+def _split_port(pattern: str) -> tuple[str, str]:
+    """Split `HOST:PORT` or `[IPV6]:PORT`. The colons of a range, or of a bare IPv6 address, do not start a port."""
+    match = re.fullmatch(r"((?:[^:\[\]]|\[[^\]]*\])+):([0-9]+)", pattern)
+    if not match:
+        return pattern, ""
+    is_bracketed = match[1].startswith("[") and match[1].endswith("]") and not _RANGE.match(match[1])
+    return match[1][1:-1] if is_bracketed else match[1], match[2]
+
+
+def _expand(pattern: str) -> Iterator[str]:
+    """Expand every range: `[01:03]`, `[a:c]`, `[1:9:2]`. Raises UsageError."""
+    match = _RANGE.search(pattern)
+    if not match:
+        if "[" in pattern:
+            raise UsageError(f"invalid range in {pattern!r} (expected for example [01:03], [a:c] or [1:9:2])")
+        yield pattern
+        return
+    first, last, step = match[1] or "0", match[2], int(match[3] or 1)
+    letters = string.ascii_letters
+    items: Iterator[str]
+    if first.isalpha() and last.isalpha() and letters.index(first) <= letters.index(last):
+        items = iter(letters[letters.index(first) : letters.index(last) + 1 : step])
+    elif first.isdecimal() and last.isdecimal() and int(first) <= int(last):
+        width = len(first) if first.startswith("0") else 0
+        items = (str(number).zfill(width) for number in range(int(first), int(last) + 1, step))
+    else:
+        raise UsageError(f"invalid range in {pattern!r} (expected two numbers or two letters, the lower one first)")
+    for item in items:
+        yield from _expand(pattern[: match.start()] + item + pattern[match.end() :])
