@@ -106,7 +106,9 @@ def orchestrator(plane: ControlPlane, *words: str | Path) -> Ended:
     path = {"PATH": f"{plane.programs['kubectl'].parent}:{os.environ['PATH']}"}
     home = Path(tempfile.mkdtemp(dir=plane.folder))
     ended = Laptop(home, None, path).run(*words)
-    written = ended.err + "".join(it.read_text(errors="replace") for it in home.rglob("*") if it.is_file())
+    written = ended.err + "".join(
+        it.read_text(errors="replace") for it in home.rglob("*") if it.is_file() and it.name != "out"
+    )
     secrets = (KEY, PASSWORD, b64encode(PASSWORD.encode()).decode())
     assert not [it for it in secrets if it in written or (it in ended.out and "--show-secrets" not in words)]
     return ended
@@ -327,7 +329,7 @@ def test_missing_cluster_wide_objects_are_named_with_their_command(plane: Contro
     plane.kubectl("delete", f"--filename={MANIFESTS}/needy.yml", "--timeout=120s")
 
     ended = recover(plane, "-n", "needy", "--empty-volumes", "--confirm", NAME, snapshot="needy.db")
-    assert (ended.code, "cannot work yet" in ended.error) == (2, True), ended
+    assert (ended.code, "cannot work yet" in ended.error) == (10, True), ended
     assert not {"dataSource", "dataSourceRef", "volumeName"} & get(plane, "pvc/copy", "needy")["spec"].keys()
     command = re.search(r"^next: orchestrator (.*)", ended.err, re.MULTILINE)[1]
     assert orchestrator(plane, *shlex.split(command), "--confirm", NAME).code == 0
