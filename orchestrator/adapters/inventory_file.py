@@ -19,6 +19,7 @@ from orchestrator.core.inventory.inventory import Host, Inventory
 from orchestrator.core.inventory.parser import parse_inventory
 from orchestrator.core.text import one_per_line
 from orchestrator.distros import DISTROS
+from orchestrator.distros.installers import guess_from_ansible
 from orchestrator.errors import UsageError, program
 
 
@@ -81,10 +82,11 @@ def read_ansible(path: Path, text: str, name: str, *, ask_ansible: bool) -> tupl
         else:
             left_out += add_variable_files(groups, directory)
         left_out += add_configuration(groups, directory)
-        draft, unknown = draft_of(groups, name)
+        distribution, guess = guess_from_ansible(groups)
+        draft, unknown = draft_of(groups, name, distribution)
     except UsageError as error:
         raise UsageError(f"{path}: {error.message}", program("${EDITOR:-vi}", str(path))) from error
-    return with_full_paths(replace(draft, left_out=(*draft.left_out, *left_out)), directory), unknown
+    return with_full_paths(replace(draft, guess=guess, left_out=(*draft.left_out, *left_out)), directory), unknown
 
 
 def with_full_paths(draft: Draft, directory: Path) -> Draft:

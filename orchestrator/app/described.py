@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import replace
 from pathlib import Path
 from typing import Any, cast
 
@@ -12,6 +13,7 @@ from orchestrator.core.hosts.api_calls import Request
 from orchestrator.core.inventory.described import Kind, draft_of_nodes, draft_of_terraform
 from orchestrator.core.inventory.document import faults_error
 from orchestrator.core.inventory.draft import Draft
+from orchestrator.distros.installers import USUAL, guess_from_labels
 from orchestrator.errors import UnreachableError, UsageError, program
 
 
@@ -25,7 +27,7 @@ async def read_described(path: Path, name: str) -> tuple[Draft, tuple[str, ...]]
         case Kind.KUBECONFIG:
             return await _ask_api(path, name), ("how to log in: set `user` under `defaults` if ssh needs it",)
         case Kind.TERRAFORM:
-            draft = draft_of_terraform(cast(Mapping[str, Any], document.data), name)
+            draft = draft_of_terraform(cast(Mapping[str, Any], document.data), name, USUAL)
             return with_full_paths(draft, path.parent), ()
         case _ if document.data is None and document.faults:
             raise faults_error(str(path), document.faults)
@@ -41,4 +43,8 @@ async def _ask_api(kubeconfig: Path, name: str) -> Draft:
             raise UnreachableError(
                 f"the API server {api.server} does not list its Nodes: {answer.status or 'no answer'}"
             )
-        return draft_of_nodes(answer.body["items"], name or api.cluster)
+        nodes = answer.body["items"]
+        distribution, guess = guess_from_labels(
+            label for node in nodes for label in node["metadata"].get("labels") or ()
+        )
+        return replace(draft_of_nodes(nodes, name or api.cluster, distribution), guess=guess)

@@ -69,7 +69,7 @@ def names_for_role(names: Iterable[str], role: str) -> list[str]:
     return []
 
 
-def draft_of(inventory: Groups, name: str) -> tuple[Draft, tuple[str, ...]]:
+def draft_of(inventory: Groups, name: str, distribution: str) -> tuple[Draft, tuple[str, ...]]:
     """Return the inventory's draft, and a sentence for each unknown address. Raises UsageError without a master."""
     control, etcd = _with_role(inventory, CONTROL_PLANE), _with_role(inventory, ETCD)
     if not etcd and not control:
@@ -95,7 +95,6 @@ def draft_of(inventory: Groups, name: str) -> tuple[Draft, tuple[str, ...]]:
     def hosts_of(role: str) -> tuple[DraftHost, ...]:
         return tuple(draft for host, draft in drafts.items() if roles[host] == role and host not in aliases)
 
-    distribution, guess = _distribution(inventory, variables.values())
     draft = Draft(
         cluster=name or cluster_name(hosts_of("masters")),
         distribution=distribution,
@@ -105,7 +104,6 @@ def draft_of(inventory: Groups, name: str) -> tuple[Draft, tuple[str, ...]]:
         api_servers=hosts_of("api_servers"),
         workers=hosts_of("workers"),
         bastions=bastions.hosts,
-        guess=guess,
         left_out=(
             *(f"the host {alias}: it has the address of {host}" for alias, host in aliases.items()),
             *_without_role(inventory, inventory.hosts.keys() - readers.keys() - _used_as_bastion(variables, bastions)),
@@ -152,15 +150,6 @@ def _settings_left_out(readers: Mapping[str, _HostReader]) -> Iterator[str]:
         yield f"{setting} of {'all hosts' if len(names) == len(readers) > 1 else ', '.join(names)}: {reason}"
 
 
-def _distribution(inventory: Groups, variables: Iterable[Mapping[str, str]]) -> tuple[str, str]:
-    """Guess the distribution from the installer that the inventory was written for, and give the reason."""
-    if "ex_lb" in inventory.groups or any("k8s_nodename" in own or "CLUSTER_NETWORK" in own for own in variables):
-        return "systemd", "the file looks like kubeasz's"
-    if inventory.groups.keys() & {"kube_control_plane", "kube-master", "k8s_cluster", "k8s-cluster"}:
-        return "kubeadm", "the file looks like kubespray's"
-    return "kubeadm", "the file does not name one"
-
-
 class _HostReader:
     """Translates the variables of one host, and records the settings that it leaves out, each with the reason."""
 
@@ -199,7 +188,7 @@ class _HostReader:
     def _address(self) -> str:
         address = self._value("ansible_ssh_host", "ansible_host")
         for name in ("ansible_ssh_host", "ansible_host"):
-            if reason := self.left_out.pop(name, ""):
+            if reason := self.left_out.get(name):
                 self.unknown = f"the address of {self.name}: {name} is {reason}; the host's name stands in for it"
         if not address and not self.unknown and self._variables.get("ip"):
             self.left_out["ip"] = "without ansible_host, Ansible connects to the host's name"
@@ -230,7 +219,7 @@ class _HostReader:
         value = self._variables.get(name, "")
         for _ in range(_MOST_SUBSTITUTIONS):
             match = _REFERENCE.search(value)
-            if not match or match[1] not in self._variables or len(value) > _LONGEST_VALUE:
+            if not match or not self._variables.get(match[1]) or len(value) > _LONGEST_VALUE:
                 break
             value = value[: match.start()] + self._variables[match[1]] + value[match.end() :]
         if VAULT in value:

@@ -13,6 +13,7 @@ import warnings
 from collections import ChainMap
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
+from itertools import accumulate
 
 from orchestrator.core.inventory.values import MOST_HOSTS
 from orchestrator.errors import UsageError
@@ -131,6 +132,8 @@ def read_groups(text: str, data: object) -> Groups:
     else:
         _read_sections(inventory, text)
     inventory.depths()
+    for entries in accumulate(len(inventory.members(name)) for name in inventory.groups):
+        _check_limit(entries, MOST_ENTRIES, "entries in groups, counting the hosts of child groups")
     return inventory
 
 

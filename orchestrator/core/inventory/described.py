@@ -61,20 +61,17 @@ def _is_output(value: object) -> bool:
     return isinstance(value, Mapping) and {"type", "value"} <= value.keys()
 
 
-def draft_of_nodes(nodes: Iterable[Mapping[str, Any]], name: str) -> Draft:
+def draft_of_nodes(nodes: Iterable[Mapping[str, Any]], name: str, distribution: str) -> Draft:
     """Return the draft for a list of Nodes, as the API server shows them. Raises UsageError without a master."""
     masters: list[DraftHost] = []
     workers: list[DraftHost] = []
-    distribution, guess = "kubeadm", "the Nodes do not name one"
     for node in nodes:
         labels = node["metadata"].get("labels") or {}
-        if any(label.startswith("kublr.io/") for label in labels):
-            distribution, guess = "kublr", "the Nodes have Kublr's labels"
         group = masters if any(label in labels for label in _MASTER_LABELS) else workers
         group.append(DraftHost(node["metadata"]["name"], _address(node) or node["metadata"]["name"]))
     if not masters:
         raise UsageError("no Node has the label of a control plane: ask a master, with `orchestrator init USER@MASTER`")
-    return replace(_draft(name, masters, workers), distribution=distribution, guess=guess)
+    return _draft(name, distribution, masters, workers)
 
 
 def _address(node: Mapping[str, Any]) -> str:
@@ -82,19 +79,19 @@ def _address(node: Mapping[str, Any]) -> str:
     return str(shown.get("InternalIP") or shown.get("ExternalIP") or "")
 
 
-def draft_of_terraform(data: Mapping[str, Any], name: str) -> Draft:
+def draft_of_terraform(data: Mapping[str, Any], name: str, distribution: str) -> Draft:
     """Return the draft for kubeone's output, or for lists of addresses under names such as `masters` and `workers`.
     Raises UsageError without a master."""
     values = {key: output["value"] for key, output in data.items()}
     if control := as_mapping(as_mapping(values.get(KUBEONE)).get("control_plane")):
-        return _draft_of_kubeone(control, values, name)
+        return _draft_of_kubeone(control, values, name, distribution)
     used = [names_for_role(values, role) for role in (ETCD, CONTROL_PLANE, WORKERS)]
     etcd, control_plane, workers = ([host for key in keys for host in _hosts(values[key])] for keys in used)
     masters = etcd or control_plane
     api_servers = _except(control_plane, masters)
     others = [key for key in values if not any(key in keys for keys in used)]
     return replace(
-        _draft(name, masters, _except(workers, masters + api_servers)),
+        _draft(name, distribution, masters, _except(workers, masters + api_servers)),
         api_servers=tuple(api_servers),
         guess="the file does not name one",
         left_out=tuple(f"the output {key}: no known role" for key in others),
@@ -106,7 +103,9 @@ def _except(hosts: list[DraftHost], others: list[DraftHost]) -> list[DraftHost]:
     return [host for host in hosts if host.address not in addresses]
 
 
-def _draft_of_kubeone(control: Mapping[str, object], values: Mapping[str, object], name: str) -> Draft:
+def _draft_of_kubeone(
+    control: Mapping[str, object], values: Mapping[str, object], name: str, distribution: str
+) -> Draft:
     pools = {pool: as_mapping(hosts) for pool, hosts in as_mapping(values.get(_KUBEONE_WORKERS)).items()}
     bastions = Bastions(host for pool in (control, *pools.values()) for host in _texts(pool.get("hostnames")))
     masters = list(_kubeone_hosts(control, bastions))
@@ -120,7 +119,7 @@ def _draft_of_kubeone(control: Mapping[str, object], values: Mapping[str, object
         for pool, hosts in {"control_plane": control, **pools}.items()
         if hosts.get("ssh_agent_socket") not in (None, "", "env:SSH_AUTH_SOCK")
     ]
-    draft = _draft(name or str(control.get("cluster_name") or ""), masters, workers)
+    draft = _draft(name or str(control.get("cluster_name") or ""), distribution, masters, workers)
     return replace(draft, bastions=bastions.hosts, left_out=tuple(left_out)).with_defaults()
 
 
@@ -162,8 +161,8 @@ def _hosts(value: object) -> Iterator[DraftHost]:
         yield from (DraftHost(address, address) for address in _texts([value] if isinstance(value, str) else value))
 
 
-def _draft(name: str, masters: list[DraftHost], workers: list[DraftHost]) -> Draft:
+def _draft(name: str, distribution: str, masters: list[DraftHost], workers: list[DraftHost]) -> Draft:
     if not masters:
         raise UsageError("the file names no master")
     cluster = name or cluster_name(tuple(masters))
-    return Draft(cluster, "kubeadm", Login("", "", None), "", tuple(masters), workers=tuple(workers))
+    return Draft(cluster, distribution, Login("", "", None), "", tuple(masters), workers=tuple(workers))

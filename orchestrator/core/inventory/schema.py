@@ -30,11 +30,15 @@ def inventory_schema(distributions: Iterable[str]) -> dict[str, Any]:
     hosts = {"type": "array", "minItems": 1, "items": {"anyOf": [address, named, dict(group["hosts"])]}}
     _allow(group, "hosts", address, {"$ref": "#/$defs/HostList"})
     models["HostList"] = {**hosts, "description": "Hosts as a list."}
-    nothing: list[object] = [None, [], {}]
-    no_hosts = {"type": "object", "properties": {"hosts": {"enum": nothing}, "settings": {}}}
+    nothing: list[dict[str, Any]] = [
+        {"type": "null"},
+        {"type": "array", "maxItems": 0},
+        {"type": "object", "maxProperties": 0},
+    ]
+    no_hosts = {"type": "object", "properties": {"hosts": {"anyOf": nothing}, "settings": {}}}
     _allow(top, "masters", {"$ref": "#/$defs/HostList"})
     for key in OPTIONAL_GROUPS:
-        _allow(top, key, {"$ref": "#/$defs/HostList"}, {"enum": nothing}, {**no_hosts, "additionalProperties": False})
+        _allow(top, key, {"$ref": "#/$defs/HostList"}, *nothing, {**no_hosts, "additionalProperties": False})
     for key in ("defaults", "policies"):
         _allow(top, key, {"type": "null"})
     _allow(models["Policies"]["properties"], "bump_revision", {"enum": [False, *FALSE_WORDS]})

@@ -214,7 +214,7 @@ Bump = Annotated[
 ]
 Truth = Annotated[bool, BeforeValidator(_truth), WithJsonSchema({"type": "boolean"})]
 Line = Annotated[str, _TEXT, _matching(_ARGUMENT_PATTERN, "single-line argument"), _schema(_ARGUMENT_PATTERN)]
-_ONE_OR_MANY = WithJsonSchema({"type": ["array", "string"], "items": {"type": "string"}})
+_ONE_OR_MANY = WithJsonSchema({"anyOf": [{"type": "array", "items": {"type": "string"}}, {"type": "string"}]})
 Lines = Annotated[tuple[Line, ...], BeforeValidator(_as_list), _ONE_OR_MANY]
 LaptopPaths = Annotated[tuple[LaptopPath, ...], Field(min_length=1), BeforeValidator(_as_list), _ONE_OR_MANY]
 Period = Annotated[int, BeforeValidator(_period), WithJsonSchema({"type": "string", "pattern": "^[0-9]+[smhd]$"})]

@@ -16,6 +16,7 @@ from orchestrator.adapters.yaml import read_yaml
 from orchestrator.core.inventory.ansible import draft_of
 from orchestrator.core.inventory.ansible_groups import read_groups
 from orchestrator.core.inventory.draft import DraftHost
+from orchestrator.distros.installers import guess_from_ansible
 
 INI = """\
 lonely ansible_host=127.0.0.99
@@ -128,7 +129,8 @@ def test_fallback_agrees_with_ansible(files: dict[str, str], tmp_path: Path) -> 
     for name in real.groups.keys() - {"all", "ungrouped"}:
         assert ours.members(name) == real.members(name)
     assert ours.hosts.keys() == real.hosts.keys()
-    assert draft_of(ours, "") == draft_of(real, "")
+    assert draft_of(ours, "", "kubeadm") == draft_of(real, "", "kubeadm")
+    assert guess_from_ansible(ours) == guess_from_ansible(real)
 
 
 def test_fallback_counts_when_ansible_fails(tmp_path: Path) -> None:

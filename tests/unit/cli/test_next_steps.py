@@ -183,4 +183,4 @@ def test_no_text_has_a_placeholder_for_the_inventory() -> None:
         for node in ast.walk(ast.parse(path.read_text(encoding="utf-8")))
         if isinstance(node, ast.Constant) and isinstance(node.value, str)
     ]
-    assert [text for text in texts if re.search(r"(?<!ORCHESTRATOR_)INVENTORY|-i FILE", text)] == []
+    assert [text for text in texts if re.search(r"(?<!ORCHESTRATOR_)(?<!ANSIBLE_)INVENTORY|-i FILE", text)] == []

@@ -12,6 +12,7 @@ from orchestrator.core.inventory.ansible import draft_of, is_ansible
 from orchestrator.core.inventory.ansible_groups import read_groups
 from orchestrator.core.inventory.draft import Draft, DraftHost
 from orchestrator.core.inventory.login import Login
+from orchestrator.distros.installers import guess_from_ansible
 from orchestrator.errors import UsageError
 
 INI = """
@@ -95,7 +96,7 @@ LISTED = json.dumps(
 def drafted(text: str, name: str = "prod") -> tuple[Draft, tuple[str, ...]]:
     data = read_yaml(text, as_ansible=True).data
     assert is_ansible(text, data)
-    return draft_of(read_groups(text, data), name)
+    return draft_of(read_groups(text, data), name, "kubeadm")
 
 
 @pytest.mark.parametrize("text", [INI, YAML, LISTED], ids=["ini", "yaml", "json"])
@@ -113,7 +114,6 @@ def test_every_format(text: str) -> None:
             ),
             workers=(DraftHost("node4", "node4", jump="bastion"), DraftHost("node5", "node5", jump="bastion")),
             bastions=(DraftHost("bastion", "x"),),
-            guess="the file looks like kubespray's",
             left_out=("ip of node3: without ansible_host, Ansible connects to the host's name",),
         ),
         (),
@@ -200,6 +200,7 @@ masters:
         "the host alias",
         "ansible_become_method of a",
         "ansible_become_password of a, b",
+        "ansible_host of b",
         "ansible_user of a",
         "the port of a",
         "the ssh option ProxyCommand of b",
@@ -210,8 +211,9 @@ masters:
 
 
 def test_kubeasz_has_units_and_its_own_node_names() -> None:
-    draft, _ = drafted("[etcd]\n10.0.0.1\n[kube_master]\n10.0.0.1 k8s_nodename='m-01'\n")
-    assert (draft.distribution, bool(draft.guess), draft.masters[0].node) == ("systemd", True, "m-01")
+    text = "[etcd]\n10.0.0.1\n[kube_master]\n10.0.0.1 k8s_nodename='m-01'\n"
+    assert guess_from_ansible(read_groups(text, None))[0] == "systemd"
+    assert drafted(text)[0].masters[0].node == "m-01"
 
 
 @pytest.mark.parametrize(
@@ -223,6 +225,7 @@ def test_kubeasz_has_units_and_its_own_node_names() -> None:
         ("".join(f"[g{n}:children]\n" + f"g{n + 1}\n" * 10 for n in range(12)), "limit of 100,000 entries"),
         ("".join(f"[g{n}:children]\ng{n + 1}\n" for n in range(1500)), "limit of 50 levels"),
         ("".join(f"[g{n}]\n" for n in range(3000)), "limit of 2,000 groups"),
+        ("[a]\nw[1:9000]\n" + "".join(f"[g{n}:children]\na\n" for n in range(1900)), "limit of 100,000 entries"),
         ("[etcd:children]\na\n[a:children]\netcd\n", "form a circle"),
         ("[etcd]\nw[1:c]\n", "invalid range"),
         ("[etcd]\na\n[ kube_node ]\nw\n", "line 3: expected"),

@@ -108,7 +108,7 @@ def node(name: str, address: str, **labels: str) -> dict[str, Any]:
 
 def test_nodes_of_a_cluster_by_their_role() -> None:
     master = node("m-1", "10.0.0.1", **{"node-role.kubernetes.io/control-plane": ""})
-    draft = draft_of_nodes([node("w-1", "10.0.0.9"), master], "")
+    draft = draft_of_nodes([node("w-1", "10.0.0.9"), master], "", "kubeadm")
     assert (draft.masters, draft.workers) == ((DraftHost("m-1", "10.0.0.1"),), (DraftHost("w-1", "10.0.0.9"),))
 
 
