@@ -77,7 +77,8 @@ def _walk(node: Any, definitions: dict[str, Any], path: str, *, with_words: bool
     if "$ref" in node:
         children.append((path, definitions[node["$ref"].rpartition("/")[2]]))
     if "type" in node:
-        yield path, node["type"]
+        kinds = node["type"]
+        yield from ((path, kind) for kind in (kinds if isinstance(kinds, list) else [kinds]))
     if with_words:
         yield from ((path, f"={word}") for word in node.get("enum", ()))
     children += [(f"{path}.{key}", value) for key, value in node.get("properties", {}).items()]
