@@ -28,7 +28,7 @@ Soak, outside CI:
   make real-chaos      real Kubernetes with random faults: RUNS=30 SEED=1
   make fuzz            the parsers: SECONDS=60
 Measure (see docs/benchmarks.md):
-  make bench-real      also bench-disaster, -outage, -transfer, -fleet, -snapshot, -line, -stop, -memory
+  make bench-real      also bench-disaster, -outage, -transfer, -fleet, -snapshot, -objects, -line, -stop, -memory
 Maintain:
   make docs            the site: build/site/index.html; docs-reference and docs-pictures regenerate tracked files
   make release         dist/: wheel, source, pex, manual pages, completions, SHA256SUMS

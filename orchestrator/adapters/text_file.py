@@ -1,6 +1,7 @@
 """Read the text files that people write, as their editors and shells save them."""
 
 import codecs
+import os
 from pathlib import Path
 
 from orchestrator.core.inventory.document import Fault, Mark, faults_error
@@ -34,3 +35,11 @@ def read_text(path: Path, what: str = "inventory") -> str:
         before = content[: error.start]
         mark = Mark(before.count(b"\n") + 1, error.start - before.rfind(b"\n"))
         raise faults_error(str(path), [Fault(mark, "", "not UTF-8: save the file as UTF-8")]) from error
+
+
+def absolute(name: str, folder: Path) -> str:
+    """Resolve a path that a file in ``folder`` names. Raises UsageError."""
+    try:
+        return os.path.normpath(folder / Path(name).expanduser())
+    except RuntimeError as error:
+        raise UsageError(f"{name}: home folder does not exist; write the full path in the inventory") from error

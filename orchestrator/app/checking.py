@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING
 from orchestrator.app.health import examine
 from orchestrator.app.refusals import refuse_blocked, refuse_claimed
 from orchestrator.core.checks import Method, blockers, check_all
-from orchestrator.core.checks.backup_facts import check_metadata
 from orchestrator.core.checks.cluster import hook_missing
 from orchestrator.core.checks.diagnosis import Diagnosis, diagnose
 from orchestrator.core.checks.hosts import no_answer
@@ -73,6 +72,8 @@ async def check(
     cluster.inventory = complete(cluster.inventory, seen.views, nodes or {})
     findings = check_all(cluster.inventory, snapshot, seen.views, overrides, method)
     if snapshot and kept_facts.strip():
+        from orchestrator.core.checks.backup_facts import check_metadata  # `check` must start fast
+
         changed = check_metadata(kept_facts, snapshot, cluster.inventory, seen.views)
         findings = in_order((*findings, *(overridden(finding, overrides) for finding in changed)))
     findings = in_order((*findings, *no_answer(cluster.inventory, seen.reasons, seen.slow)))

@@ -7,6 +7,7 @@ import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iterable, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field, replace
+from typing import TYPE_CHECKING
 
 from orchestrator.adapters.clock import SystemClock
 from orchestrator.adapters.ssh.connection import Patience
@@ -22,12 +23,14 @@ from orchestrator.core.model.outcome import Command, Failure, Output
 from orchestrator.core.scripts import Scripts
 from orchestrator.core.text import count
 from orchestrator.core.timeouts import HOST_TIMEOUT, LOOK_S, parse_host_timeout
-from orchestrator.core.transfer.relay import Relay
 from orchestrator.distros import DISTROS
 from orchestrator.engine.observe import Seen, observe, refuse_silent
 from orchestrator.engine.stop import Stop
 from orchestrator.errors import RefusedError
 from orchestrator.ports import Carrier, Remote, Reporter
+
+if TYPE_CHECKING:
+    from orchestrator.core.transfer.relay import Relay
 
 _NOT_ASKED = Output(None, failure=Failure.UNREACHABLE, detail="not asked, because of --late")
 

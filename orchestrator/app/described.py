@@ -7,12 +7,14 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any, cast
 
-from orchestrator.adapters.inventory_file import read_ansible, recognise, with_full_paths
+from orchestrator.adapters.drafts import read_ansible, with_full_paths
+from orchestrator.adapters.inventory_file import recognise
 from orchestrator.adapters.kubectl import Kubectl
 from orchestrator.core.hosts.api_calls import Request
-from orchestrator.core.inventory.described import Kind, draft_of_nodes, draft_of_terraform
+from orchestrator.core.inventory.described import draft_of_nodes, draft_of_terraform
 from orchestrator.core.inventory.document import faults_error
 from orchestrator.core.inventory.draft import Draft
+from orchestrator.core.inventory.kinds import Kind
 from orchestrator.distros.installers import USUAL, guess_from_labels
 from orchestrator.errors import UnreachableError, UsageError, program
 

@@ -9,7 +9,7 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
-from orchestrator.adapters.inventory_file import load_draft
+from orchestrator.adapters.drafts import load_draft
 from orchestrator.adapters.snapshot_file import open_snapshot
 from orchestrator.adapters.templates import read_templates
 from orchestrator.app.cluster import Cluster, open_cluster

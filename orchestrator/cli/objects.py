@@ -10,7 +10,6 @@ import typer
 from orchestrator.cli import options
 from orchestrator.cli.complete import one_of
 from orchestrator.cli.exit import print_json, run_alone, warn
-from orchestrator.cli.keys import read_keys
 from orchestrator.cli.session import read_alone
 from orchestrator.cli.snapshot import File, snapshot_app
 from orchestrator.errors import RefusedError, UsageError, program
@@ -91,6 +90,7 @@ def get(
     Example: orchestrator snapshot get backup.db -n shop --for-apply
     """
     from orchestrator.app import objects
+    from orchestrator.cli.keys import read_keys
     from orchestrator.etcd.objects import encryption_of
 
     def work() -> None:
@@ -186,6 +186,7 @@ def diff(
     from orchestrator.adapters.screen.reporters import stdout
     from orchestrator.app import objects
     from orchestrator.app.diff import compare, compare_values
+    from orchestrator.cli.keys import read_keys
     from orchestrator.core.report.objects import change_lines, changes_json
 
     def work() -> None:

@@ -110,9 +110,9 @@ FileInventory = Annotated[
         help="Inventory, for a file on a master.",
     ),
 ]
-Snapshot = Annotated[str, typer.Option("--snapshot", metavar=PLACE, help="FILE, FOLDER/, MASTER:PATH, URL or latest.")]
+Snapshot = Annotated[str, typer.Option("--snapshot", metavar=PLACE, help="FILE, DIR/, HOST:PATH, URL or latest.")]
 SnapshotOption = Annotated[
-    str | None, typer.Option("--snapshot", metavar=PLACE, help="FILE, FOLDER/, MASTER:PATH, URL or latest.")
+    str | None, typer.Option("--snapshot", metavar=PLACE, help="FILE, DIR/, HOST:PATH, URL or latest.")
 ]
 SnapshotArgument = Annotated[str | None, typer.Argument(metavar="[PLACE]", help="The same as --snapshot.")]
 MaybeSnapshot = Annotated[

@@ -15,7 +15,6 @@ from orchestrator.cli import options
 from orchestrator.cli.complete import one_of
 from orchestrator.cli.confirm import confirm_name, refuse_other_name
 from orchestrator.cli.exit import fail, print_json, run_alone, run_command, warn
-from orchestrator.cli.keys import keys_through, read_keys
 from orchestrator.cli.session import opened, read_alone, with_snapshot
 from orchestrator.errors import InterruptedRunError, NextStep, UsageError, again, program
 
@@ -98,6 +97,7 @@ def recover(
     Example: orchestrator recover -i cluster.yml --snapshot backup.db -n shop
     """
     from orchestrator.app.recovery.source import Wanted
+    from orchestrator.cli.keys import keys_through, read_keys
 
     namespaces = tuple(dict.fromkeys(name for names in namespace or () for name in names.split(",") if name))
     words = _with_kinds([word for word in what or () if word])

@@ -7,12 +7,13 @@
 # make bench-stop      how long real etcd takes to end: the leader last or not, SIGTERM or SIGKILL (4 minutes)
 # make bench-memory    the laptop's memory for snapshots of 20 MB, 400 MB and 4 GB (10 GB of disk for a while)
 # make bench-snapshot  `snapshot inspect`, `verify`, `ls`, `get` against `etcdutl snapshot status` and `sha256sum`: time, memory
+# make bench-objects   `recover` of 5,000 objects against `kubectl create`; `snapshot diff` against `inspect` (5 minutes)
 # make bench-packed    a packed backup against gunzip and zstd, a salvage against `etcdctl snapshot save`
 # make bench-fleet     facts from 200 SSH hosts: ours, Ansible, pyinfra; time, processor, memory (6 minutes)
 # make bench-verify    `fleet verify` of 60 small backups, against one after the other (a minute)
 # make bench-help      how long `orchestrator --help` takes
 # make bench-test      asserts that the laptop's memory is the same for snapshots of 27 MB and 433 MB
-BENCHES := bench-outage bench-real bench-disaster bench-transfer bench-memory bench-snapshot bench-packed bench-fleet bench-help bench-line bench-verify bench-stop
+BENCHES := bench-outage bench-real bench-disaster bench-transfer bench-memory bench-snapshot bench-objects bench-packed bench-fleet bench-help bench-line bench-verify bench-stop
 
 .PHONY: $(BENCHES) bench-test
 bench-outage bench-transfer: export LAB ?= bench

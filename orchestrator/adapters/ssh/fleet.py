@@ -12,12 +12,10 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from types import TracebackType
-from typing import Self
+from typing import TYPE_CHECKING, Self
 
-from orchestrator.adapters.ssh.carrier import SshCarrier
 from orchestrator.adapters.ssh.connection import Line, NoAnswerError, Patience
 from orchestrator.adapters.ssh.openssh import Resolver
-from orchestrator.adapters.ssh.packing import Limit
 from orchestrator.adapters.ssh.passwords import PasswordGate
 from orchestrator.adapters.ssh.remote import SshRemote
 from orchestrator.adapters.ssh.route import Endpoint, route
@@ -25,8 +23,11 @@ from orchestrator.adapters.ssh.shell import Shell
 from orchestrator.core.inventory.inventory import Host, Inventory, Role
 from orchestrator.core.model.outcome import Output
 from orchestrator.core.timeouts import CONNECT_S
-from orchestrator.core.transfer.relay import Relay
 from orchestrator.ports import Remote
+
+if TYPE_CHECKING:
+    from orchestrator.adapters.ssh.carrier import SshCarrier
+    from orchestrator.core.transfer.relay import Relay
 
 MOST_LOGINS = 16
 """Concurrent logins: a key on a token makes about three signatures a second, and a login has 10 s."""
@@ -121,6 +122,9 @@ class Fleet:
 
     def carrier(self, relay: Relay, bytes_per_s: float = 0) -> SshCarrier:
         """Return a carrier for chains of the open hosts; each must be settled first."""
+        from orchestrator.adapters.ssh.carrier import SshCarrier  # most commands transfer nothing
+        from orchestrator.adapters.ssh.packing import Limit
+
         return SshCarrier({name: remote.end for name, remote in self._remotes.items()}, relay, Limit(bytes_per_s))
 
     def _line(self, endpoint: Endpoint) -> Line:

@@ -9,13 +9,12 @@ import math
 import time
 from collections.abc import AsyncIterator, Mapping, Sequence
 from dataclasses import replace
+from typing import TYPE_CHECKING
 
 import asyncssh
 
 from orchestrator.adapters.ssh.command_text import call_line, look_after_acts, look_words, run_text
 from orchestrator.adapters.ssh.connection import NoAnswerError
-from orchestrator.adapters.ssh.push import Pusher, Target
-from orchestrator.adapters.ssh.relay import End
 from orchestrator.adapters.ssh.shell import Shell
 from orchestrator.adapters.ssh.streams import PIECE_BYTES, last_words
 from orchestrator.core.inventory.inventory import Host
@@ -24,6 +23,9 @@ from orchestrator.core.runs.markers import fenced, parse_acted, parse_settle
 from orchestrator.core.scripts import FUNCTIONS
 from orchestrator.core.timeouts import GRACE_S, SLACK_S
 from orchestrator.ports import HostError, Progress, Source
+
+if TYPE_CHECKING:
+    from orchestrator.adapters.ssh.relay import End
 
 log = logging.getLogger(__name__)
 
@@ -46,7 +48,13 @@ class SshRemote:
         return self._host.name
 
     async def look(self, command: Command) -> Output:
-        command = self._stretched(command)
+        began_s = time.monotonic()
+        output = await self._look(self._stretched(command))
+        result = output.failure or f"exit {output.exit_code}"  # never its values or its output: they may hold secrets
+        log.debug("%s: probe %s: %s after %.1f s", self.name, command.argv[0], result, time.monotonic() - began_s)
+        return output
+
+    async def _look(self, command: Command) -> Output:
         words, text = look_words(command)
         try:
             return await self._shell.ask_again(
@@ -82,6 +90,8 @@ class SshRemote:
         give_up = time.monotonic() + sum(math.ceil(command.timeout_s) for _, command in acts) + GRACE_S
         while time.monotonic() < give_up:
             if ends := await self._join(values, look):
+                for (step, _), end in zip(acts, ends, strict=False):
+                    log.debug("%s: step %s: %s, exit %s", self.name, step, end.ended, end.exit_code)
                 return ends
         steps = " and ".join(step for step, _ in acts)
         detail = f"{self.name}: {steps} did not end within {GRACE_S:g} s after its time limit"
@@ -111,6 +121,8 @@ class SshRemote:
     async def push(
         self, source: Source, path: str, sha256: str, attempt: str, progress: Progress | None = None
     ) -> Outcome:
+        from orchestrator.adapters.ssh.push import Pusher, Target  # most commands transfer nothing
+
         if self._fenced_by:
             return Outcome(Ended.FENCED, detail=fenced(self._fenced_by))
         try:
@@ -122,6 +134,8 @@ class SshRemote:
 
     def end(self) -> End:
         """Return what a chain needs of this host, after a settle."""
+        from orchestrator.adapters.ssh.relay import End
+
         return End(self._shell, f"{self._functions}\n{self._relaying}", self._host.paths.state, self._bound_run())
 
     async def read(self, path: str, most_bytes: int = ANSWER_BYTES_MAX) -> AsyncIterator[bytes]:

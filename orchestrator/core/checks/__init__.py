@@ -6,6 +6,7 @@ If there is a blocker, no plan is made. A finding with `can_override` can be ove
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from typing import TYPE_CHECKING
 
 from orchestrator.core.checks.bump import blind_pods, bump
 from orchestrator.core.checks.clients import clients
@@ -27,7 +28,9 @@ from orchestrator.core.checks.volume import WAL_BYTES, data_volume, room
 from orchestrator.core.hosts.view import MasterView
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.finding import Finding, Severity, in_order, overridden
-from orchestrator.etcd.snapshot import SnapshotFacts
+
+if TYPE_CHECKING:
+    from orchestrator.etcd.snapshot import SnapshotFacts
 
 __all__ = ["AIDED", "NEEDED_TOOLS", "WAL_BYTES", "Method", "blockers", "check_all", "left_out"]
 

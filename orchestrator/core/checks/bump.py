@@ -8,6 +8,7 @@ revision bump"; kubernetes/kubernetes issue 107457).
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from typing import TYPE_CHECKING
 
 from orchestrator.core.checks.options import Method
 from orchestrator.core.hosts.etcd_tools import best_tool, can_bump
@@ -16,8 +17,10 @@ from orchestrator.core.inventory.declared import Restart
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.finding import Finding, block, warn
 from orchestrator.core.text import listed
-from orchestrator.etcd.details import Bump
-from orchestrator.etcd.snapshot import SnapshotFacts
+
+if TYPE_CHECKING:
+    from orchestrator.etcd.details import Bump
+    from orchestrator.etcd.snapshot import SnapshotFacts
 
 AUTO_REVISIONS = 1_000_000_000
 """What etcd's documentation recommends: more than any cluster writes between a backup and its restore."""

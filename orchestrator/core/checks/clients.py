@@ -4,13 +4,16 @@ from __future__ import annotations
 
 import ipaddress
 from collections.abc import Collection, Iterable, Iterator, Mapping
+from typing import TYPE_CHECKING
 
 from orchestrator.core.hosts.network import is_address, is_loopback
 from orchestrator.core.hosts.view import MasterView
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.finding import Finding, block, warn
 from orchestrator.core.text import listed
-from orchestrator.etcd.snapshot import SnapshotFacts
+
+if TYPE_CHECKING:
+    from orchestrator.etcd.snapshot import SnapshotFacts
 
 _GOES_ON = "it would serve the objects that it remembers, and write them into the restored etcd"
 

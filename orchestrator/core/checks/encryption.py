@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from typing import TYPE_CHECKING
 
 from orchestrator.core.hosts.encryption import IDENTITY, keys_for
 from orchestrator.core.hosts.view import MasterView
 from orchestrator.core.model.finding import Finding, block, unchecked
 from orchestrator.core.text import few, listed, printable
 from orchestrator.etcd.api_groups import served_as
-from orchestrator.etcd.snapshot import SnapshotFacts
+
+if TYPE_CHECKING:
+    from orchestrator.etcd.snapshot import SnapshotFacts
 
 
 def check_encryption(snapshot: SnapshotFacts | None, servers: Mapping[str, MasterView]) -> Iterator[Finding]:

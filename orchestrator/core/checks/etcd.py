@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
+from typing import TYPE_CHECKING
 
 from orchestrator.core.hosts.view import MasterView
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.finding import Finding, block, unchecked, warn
-from orchestrator.etcd.snapshot import SnapshotFacts
 from orchestrator.etcd.versions import dotted, minor, parts, why_not_started, written_by
+
+if TYPE_CHECKING:
+    from orchestrator.etcd.snapshot import SnapshotFacts
 
 GIB = 1 << 30
 

@@ -31,7 +31,7 @@ def check_join(views: Mapping[str, MasterView], host: str, *, aided: bool) -> tu
         return (block("quorum-missing", "", "the other masters belong to different clusters", _RESTORE),)
     if not others:
         return (block("quorum-missing", "", "no other member answers with a quorum", _RESTORE),)
-    if split := next(split_cluster(views), None):
+    if split := next(split_cluster({name: it for name, it in views.items() if name != host}), None):
         return (block("quorum-missing", "", split.what, _RESTORE),)
     if not any(live.revision for live in others):  # the new member must reach it
         return (block("quorum-missing", "", "no other member has told its revision in time", "try again"),)

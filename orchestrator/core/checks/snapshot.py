@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
+from typing import TYPE_CHECKING
 
 from orchestrator.core.hosts.view import LiveMember, MasterView
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.finding import Finding, block, unchecked, warn
 from orchestrator.core.text import listed, quoted
-from orchestrator.etcd.snapshot import SnapshotFacts
+
+if TYPE_CHECKING:
+    from orchestrator.etcd.snapshot import SnapshotFacts
 
 _PAUSED = '{"spec":{"paused":true}}'
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import posixpath
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
+from typing import TYPE_CHECKING
 
 from orchestrator.core.checks.options import Method
 from orchestrator.core.hosts.etcd_config import EtcdConfig
@@ -12,7 +13,9 @@ from orchestrator.core.hosts.view import Disk, MasterView
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.finding import Finding, block, unchecked, warn
 from orchestrator.core.text import quoted
-from orchestrator.etcd.snapshot import SnapshotFacts
+
+if TYPE_CHECKING:
+    from orchestrator.etcd.snapshot import SnapshotFacts
 
 # etcd preallocates one segment at restore and the next at start (etcd 3.5, server/storage/wal).
 WAL_BYTES = 2 * 64_000_000

@@ -11,7 +11,7 @@ from collections import ChainMap
 from collections.abc import Iterable, Iterator, Mapping, MutableMapping
 from dataclasses import replace
 
-from orchestrator.core.inventory.ansible_groups import SECTION, VAULT, Groups, as_mapping
+from orchestrator.core.inventory.ansible_groups import VAULT, Groups
 from orchestrator.core.inventory.draft import Bastions, Draft, DraftHost, cluster_name, name_for
 from orchestrator.core.inventory.login import Login
 from orchestrator.core.inventory.ssh_arguments import Options, config_file, names_of, parse_options, take, take_jumps
@@ -25,7 +25,6 @@ ETCD = r"etcds?"
 _BASTIONS = r"bastions?"
 _SUFFIX = r"(_(nodes?|hosts?|servers?|ips?|addresses))?"
 _REFERENCE = re.compile(r"\{\{\s*(\w+)\s*\}\}")
-_OUR_KEYS = {"address", "jump", "host_key", "known_hosts", "sudo"}
 _MOST_SUBSTITUTIONS = 32
 _LONGEST_VALUE = 4096
 _WITHOUT_EFFECT = re.compile(
@@ -36,27 +35,6 @@ _AS_WE_DO = {
     "ansible_become_method": ("sudo",),
     "ansible_become_user": ("root",),
 }
-
-
-def is_ansible(text: str, data: object) -> bool:
-    """Return whether a file is an Ansible inventory; ``data`` is its content if it is YAML."""
-    if not isinstance(data, Mapping):
-        return SECTION.search(text) is not None and not re.search(r"^(format|cluster|masters):", text, re.MULTILINE)
-    if any(key in data and not isinstance(data[key], Mapping) for key in ("format", "cluster", "distribution")):
-        return False
-    if "all" in data or "_meta" in data:
-        return True
-    if "defaults" in data or "policies" in data or any(_is_our_group(data.get(key)) for key in ("masters", "workers")):
-        return False
-    return any(as_mapping(group).keys() & {"hosts", "children"} for group in data.values())
-
-
-def _is_our_group(group: object) -> bool:
-    """Return whether a group has something that Ansible would refuse, or would not take as an address."""
-    hosts = as_mapping(group).get("hosts")
-    if isinstance(group, list) or isinstance(hosts, list) or "settings" in as_mapping(group):
-        return True
-    return any(isinstance(host, str) or as_mapping(host).keys() & _OUR_KEYS for host in as_mapping(hosts).values())
 
 
 def names_for_role(names: Iterable[str], role: str) -> list[str]:

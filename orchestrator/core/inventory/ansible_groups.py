@@ -15,6 +15,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from itertools import accumulate
 
+from orchestrator.core.inventory.kinds import SECTION, as_mapping
 from orchestrator.core.inventory.values import MOST_HOSTS
 from orchestrator.errors import UsageError
 
@@ -23,7 +24,6 @@ MOST_ENTRIES = 100_000
 """Of hosts and groups within groups, counting every repetition."""
 MOST_LEVELS = 50
 VAULT = "$ANSIBLE_VAULT"
-SECTION = re.compile(r"^[ \t]*\[([^:\]\s]+)(?::(\w+))?\][ \t\r]*(?:#.*)?$", re.MULTILINE)
 _RANGE = re.compile(r"\[([0-9]{0,18}|[A-Za-z]):([0-9]{1,18}|[A-Za-z])(?::([1-9][0-9]{0,17}))?\]")
 _LONGEST_PATTERN = 300
 
@@ -135,11 +135,6 @@ def read_groups(text: str, data: object) -> Groups:
     for entries in accumulate(len(inventory.members(name)) for name in inventory.groups):
         _check_limit(entries, MOST_ENTRIES, "entries in groups, counting the hosts of child groups")
     return inventory
-
-
-def as_mapping(value: object) -> Mapping[str, object]:
-    """Return a mapping unchanged, and an empty one for any other value."""
-    return value if isinstance(value, Mapping) else {}
 
 
 def as_variables(value: object) -> Variables:

@@ -7,13 +7,13 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
-from enum import StrEnum
 from itertools import zip_longest
 from typing import Any
 
-from orchestrator.core.inventory.ansible import CONTROL_PLANE, ETCD, WORKERS, is_ansible, names_for_role
-from orchestrator.core.inventory.ansible_groups import as_mapping, as_variables
+from orchestrator.core.inventory.ansible import CONTROL_PLANE, ETCD, WORKERS, names_for_role
+from orchestrator.core.inventory.ansible_groups import as_variables
 from orchestrator.core.inventory.draft import Bastions, Draft, DraftHost, cluster_name
+from orchestrator.core.inventory.kinds import as_mapping
 from orchestrator.core.inventory.login import Login
 from orchestrator.core.inventory.values import is_host_key
 from orchestrator.errors import UsageError
@@ -21,44 +21,6 @@ from orchestrator.errors import UsageError
 KUBEONE = "kubeone_hosts"
 _KUBEONE_WORKERS = "kubeone_static_workers"
 _MASTER_LABELS = ("node-role.kubernetes.io/control-plane", "node-role.kubernetes.io/master")
-
-
-class Kind(StrEnum):
-    """Files that name a cluster's hosts, in words."""
-
-    ANSIBLE = "an inventory of Ansible"
-    KUBECONFIG = "a kubeconfig"
-    TERRAFORM = "Terraform's output"
-    RKE = "a configuration of RKE"
-    K0SCTL = "a configuration of k0sctl"
-
-
-UNSUPPORTED = {
-    Kind.RKE: "RKE runs etcd in a container of its own",
-    Kind.K0SCTL: "k0s starts etcd itself",
-}
-"""Why this program cannot restore the clusters of these tools yet."""
-
-
-def kind_of(text: str, data: object) -> Kind | None:
-    """Recognise a file; ``data`` is its content if it is YAML. None for our own inventories, and for all others."""
-    if isinstance(data, Mapping) and data and all(_is_output(it) for it in data.values()):
-        return Kind.TERRAFORM
-    if is_ansible(text, data):
-        return Kind.ANSIBLE
-    if not isinstance(data, Mapping):
-        return None
-    if data.get("kind") == "Config" and "clusters" in data:
-        return Kind.KUBECONFIG
-    if str(data.get("apiVersion")).startswith("k0sctl."):
-        return Kind.K0SCTL
-    nodes = data.get("nodes")
-    is_rke = isinstance(nodes, list) and any(isinstance(node, Mapping) and "role" in node for node in nodes)
-    return Kind.RKE if is_rke else None
-
-
-def _is_output(value: object) -> bool:
-    return isinstance(value, Mapping) and {"type", "value"} <= value.keys()
 
 
 def draft_of_nodes(nodes: Iterable[Mapping[str, Any]], name: str, distribution: str) -> Draft:

@@ -27,7 +27,7 @@ def test_plan_and_apply_look_once(fresh: Lab, laptop: Laptop, backup: Backup, tm
         assert ended.code == code, ended
         return len(log.read_text().splitlines())
 
-    one_look = calls("check")
+    one_look = calls("check") - MASTERS  # it also hashes each member
     planning = calls("plan", "--snapshot", backup.path, "--override", "quorum-healthy", "-o", saved)
     assert planning == one_look + MASTERS + 1  # each master's ways to the others, and one page of live keys
     assert calls("apply", saved, code=NotConfirmedError.exit_code) == one_look

@@ -54,7 +54,7 @@ def test_restore_after_loss(keys: int, lab: Lab, laptop: Laptop, tmp_path: Path)
     with laptop.start("restore", *arguments, "--confirm", "lab", "--json") as process:
         ended = process.end()
 
-    assert ended.code == 0, ended
+    assert (ended.code, "still sends clients to 10.9.9.9" in ended.err) == (20, True), ended
     print(f"RssAnon at most {process.most_anonymous_kib / 1000:.0f} MB")
     assert 0 < process.most_anonymous_kib < MOST_ANONYMOUS_KIB
     result = json.loads(ended.out)

@@ -11,7 +11,8 @@ from pathlib import Path
 import pytest
 
 from orchestrator.adapters import ansible_files
-from orchestrator.adapters.inventory_file import load_inventory, read_ansible
+from orchestrator.adapters.drafts import read_ansible
+from orchestrator.adapters.inventory_file import load_inventory
 from orchestrator.adapters.yaml import read_yaml
 from orchestrator.core.inventory.ansible import draft_of
 from orchestrator.core.inventory.ansible_groups import read_groups

@@ -19,7 +19,7 @@ from orchestrator.core.inventory.login import Login
 from orchestrator.core.model.cost import Changes, ResourceCost
 from orchestrator.core.model.finding import block
 from orchestrator.core.model.outcome import ActRecord, ActState
-from orchestrator.core.objects.recovery import Fate, Item, Recovery
+from orchestrator.core.objects.recovery import Fate, Item, Outcome, Recovery
 from orchestrator.core.proof.served import Served
 from orchestrator.core.report.fleet import ClusterResult, FleetDocument
 from orchestrator.core.report.found import found_json
@@ -139,7 +139,7 @@ SAMPLES: dict[str, BaseModel] = {
     "init": found_json("prod-1.yml", DRAFT, {"master-2": "no login"}, ("a member has no name",)),
     "plan": plan_json(PLAN, CHANGES),
     "put-back": put_back_json({"master-1": {"/etc/kubernetes/admin.conf": FileState.MISSING}}, ("master-2",)),
-    "recovery": recovery_json("a.db", "prod-1", RECOVERY, {}),
+    "recovery": recovery_json("a.db", "prod-1", RECOVERY, Outcome({})),
     "rehearsal": rehearsal_json("a.db", Rehearsal(FACTS.snapshot, ANSWER, "3.5.21", 1.04, 2.0, API)),
     "report": report_of(PLAN),
     "result": result_json(PLAN, Result(proof={"hash_kv": "7"}), 251.0, evidence(), Served()),

@@ -38,6 +38,8 @@ SPREAD = {
     "plan_options": ("--strategy", "manual"),
     "manual": ("--strategy", "manual"),
     "named": ("r1",),
+    "what": ("priorityclasses/high", "clusterroles/shop"),
+    "asked.same_options": ("-i", "prod.yml", "--snapshot", "backup.db"),
     "secret": ("--identity", "key.txt"),
     "extra": (
         "--snapshot",

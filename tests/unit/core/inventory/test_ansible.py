@@ -6,11 +6,12 @@ import json
 
 import pytest
 
-from orchestrator.adapters.inventory_file import load_draft
+from orchestrator.adapters.drafts import load_draft
 from orchestrator.adapters.yaml import read_yaml
-from orchestrator.core.inventory.ansible import draft_of, is_ansible
+from orchestrator.core.inventory.ansible import draft_of
 from orchestrator.core.inventory.ansible_groups import read_groups
 from orchestrator.core.inventory.draft import Draft, DraftHost
+from orchestrator.core.inventory.kinds import is_ansible
 from orchestrator.core.inventory.login import Login
 from orchestrator.distros.installers import guess_from_ansible
 from orchestrator.errors import UsageError

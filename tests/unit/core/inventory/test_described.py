@@ -8,11 +8,13 @@ from typing import Any
 
 import pytest
 
-from orchestrator.adapters.inventory_file import load_draft, load_inventory
+from orchestrator.adapters.drafts import load_draft
+from orchestrator.adapters.inventory_file import load_inventory
 from orchestrator.adapters.yaml import read_yaml
 from orchestrator.app.described import read_described
-from orchestrator.core.inventory.described import Kind, draft_of_nodes, kind_of
+from orchestrator.core.inventory.described import draft_of_nodes
 from orchestrator.core.inventory.draft import DraftHost
+from orchestrator.core.inventory.kinds import Kind, kind_of
 from orchestrator.core.inventory.login import Login
 from orchestrator.errors import UsageError
 

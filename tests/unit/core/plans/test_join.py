@@ -65,7 +65,7 @@ def listing(*members: str, learners: frozenset[str] = frozenset()) -> dict[str, 
     found = {}
     for name, view in masters(3, quorum=True).items():
         assert view.member.live is not None
-        live = replace(view.member.live, members=urls, learners=learners)
+        live = replace(view.member.live, members=urls, learners=learners, kube_system_uid="uid")
         found[name] = altered(view, live=live if etcd_of(view).member in members and name != FAILED else None)
     return found
 

@@ -1,0 +1,81 @@
+"""`make bench-objects`: `recover` against `kubectl create`, and `snapshot diff` against `inspect`.
+
+Both create the same ConfigMaps on a real control plane on loopback, each in a namespace that does not exist.
+"""
+
+from __future__ import annotations
+
+import base64
+import json
+import os
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Iterable
+from pathlib import Path
+
+from tests.e2e.real.build import Versions, build_kubernetes
+from tests.e2e.real.loopback import NAME, ControlPlane
+from tests.support.snapshots import make_snapshot
+from tools.bench.cluster import SNAPSHOTS
+from tools.bench.machine import INSTALLED, describe_machine, load
+
+OBJECTS, BALLAST_MB, DIFFERING = 5000, 190, 450_000
+OURS = (sys.executable, "-m", "orchestrator")
+
+
+def seconds(*argv: str | Path, path: str = "") -> tuple[float, float]:
+    """Return the wall clock and CPU time of a command."""
+    environment = INSTALLED | {"PATH": f"{path}:{os.environ['PATH']}"} if path else INSTALLED
+    before, began = os.times(), time.monotonic()
+    subprocess.run(argv, check=True, stdout=subprocess.DEVNULL, env=environment)
+    after = os.times()
+    cpu_s = after.children_user + after.children_system - before.children_user - before.children_system
+    return time.monotonic() - began, cpu_s
+
+
+def manifests(path: Path, namespace: str, texts: Iterable[str]) -> Path:
+    """Write a namespace with one ConfigMap for each text."""
+    items: list[object] = [{"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": namespace}}]
+    for number, text in enumerate(texts):
+        metadata = {"name": f"object-{number}", "namespace": namespace}
+        items.append({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": {"text": text}})
+    path.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": items}))
+    return path
+
+
+def recovery(folder: Path) -> None:
+    programs = build_kubernetes(Versions())
+    with ControlPlane(folder, programs) as plane:
+        kubectl = (programs["kubectl"], f"--kubeconfig={plane.kubeconfig}", "create", "--filename")
+        ballast = (base64.b64encode(os.urandom(750_000)).decode() for _ in range(BALLAST_MB))
+        seconds(*kubectl, manifests(folder / "ballast.json", "ballast", ballast))
+        theirs_s, _ = seconds(*kubectl, manifests(folder / "shop.json", "shop", ["x" * 1000] * OBJECTS))
+        snapshot = plane.snapshot(folder / "snapshot.db")
+        plane.kubectl("delete", "namespace", "shop", "--timeout=300s")
+        options = ("--kubeconfig", plane.kubeconfig, "--snapshot", snapshot, "-n", "shop", "--confirm", NAME)
+        ours_s, _ = seconds(*OURS, "recover", *options, path=str(programs["kubectl"].parent))
+        found = plane.kubectl("get", "configmaps", "--namespace=shop", "--output=name").count("/object-")
+    print(f"{found:,} objects out of {snapshot.stat().st_size / 1e6:.0f} MB: ", end="")
+    print(f"recover {ours_s:.1f} s, kubectl create {theirs_s:.1f} s, ratio {ours_s / theirs_s:.2f}")
+
+
+def difference() -> None:
+    large, small = (make_snapshot(SNAPSHOTS, keys=keys, value_bytes=200) for keys in (DIFFERING, 100))
+    _, inspect_s = seconds(*OURS, "snapshot", "inspect", large, "--quiet")
+    _, diff_s = seconds(*OURS, "snapshot", "diff", large, small, "--quiet")
+    print(f"{DIFFERING:,} differing objects: ", end="")
+    print(f"diff {diff_s:.1f} s of CPU, inspect {inspect_s:.1f} s, ratio {diff_s / inspect_s:.2f}")
+
+
+def main() -> int:
+    print(describe_machine(load()))
+    with tempfile.TemporaryDirectory() as folder:
+        recovery(Path(folder))
+    difference()
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
