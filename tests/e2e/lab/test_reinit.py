@@ -97,19 +97,21 @@ def test_reinit_without_a_quorum_is_refused(fresh: Lab, laptop: Laptop) -> None:
     assert (refused.code, refused.error.partition(":")[0]) == (3, "quorum-missing"), refused
 
 
+_CHANGE_VALUE = f"""
+import mmap, re
+with open("{DATA}/member/snap/db", "r+b") as file, mmap.mmap(file.fileno(), 0) as data:
+    offsets = [found.start() for found in re.finditer(b"the-same-everywhere", data)]
+    assert offsets
+    for offset in offsets:
+        data[offset] = ord("X")
+"""
+
+
 def test_check_names_the_member_with_other_data_and_its_advice_repairs_it(fresh, laptop):
     fresh.put("/registry/configmaps/default/odd", "the-same-everywhere")
-    fresh.exec(
-        "master-2",
-        [
-            "sh",
-            "-c",
-            f"sleep 1; at=$(grep -obUa the-same-everywhere {DATA}/member/snap/db | cut -d: -f1); "
-            f"for offset in $at; do printf X | dd of={DATA}/member/snap/db bs=1 seek=$offset conv=notrunc; done",
-        ],
-    )
+    wait(lambda: fresh.succeeds("master-2", ["python3", "-c", _CHANGE_VALUE]), "the value in the database file")
     checked = json.loads(laptop.run("check", "-i", fresh.inventory, "--json").out)
-    assert "only master-2 holds different data" in checked["diagnosis"], checked
+    assert "only master-2 holds different data" in checked["diagnosis"], json.dumps(checked["findings"])
     joined = laptop.run(*checked["next"].split()[1:], "--confirm", "lab")
     assert joined.code == 0, joined
     assert len(truth.hashes(fresh)) == 1

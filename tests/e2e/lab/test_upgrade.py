@@ -8,6 +8,7 @@ import pytest
 from tests.e2e.lab import truth
 from tests.e2e.lab.hosts import MASTERS
 from tests.e2e.lab.releases import STATE, with_release
+from tests.support.snapshots import ETCDUTL
 
 
 def dies_at(scene, commit, words):
@@ -92,7 +93,8 @@ def test_run_of_e244001_past_the_start_is_taken_over(scene):
     dies_at(scene, "e244001", "start.services acting")
     shown = scene.other.run("status", "-i", scene.inventory).out
     (line,) = [line.partition("orchestrator ")[2] for line in shown.splitlines() if "--take-over" in line]
-    ended = scene.other.run(*shlex.split(line.split("  ")[0]), "--confirm", "lab")
+    # The lab's etcd has no image that a tool could be taken from while its container is down.
+    ended = scene.other.run(*shlex.split(line.split("  ")[0]), "--etcdutl", ETCDUTL, "--confirm", "lab")
     assert ended.code == 0, ended
     scene.ends_restored()
 
