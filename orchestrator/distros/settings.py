@@ -193,7 +193,10 @@ def data_directory(settings: Mapping[str, str], working_directory: str) -> str:
 
 
 def read_configuration(text: str, path: str) -> dict[str, str]:
-    """Parse etcd's configuration file. Its keys are the names of the flags; only certificates are in sections."""
+    """Parse etcd's configuration file. Raises SettingsError.
+
+    Its keys are the names of the flags; only certificates are in sections.
+    """
     try:
         document: Any = next(read_documents(text), None)
     except ValueError as error:

@@ -34,7 +34,16 @@ from tests.unit.distros.recordings import host, recorded
 PACKAGE = Path(orchestrator.__file__).parent
 
 
-ROOMS = ("core/hosts", "core/proof", "core/runs", "core/snapshots", "core/transfer", "core/cost", "distros")
+ROOMS = (
+    "core/hosts",
+    "core/objects",
+    "core/proof",
+    "core/runs",
+    "core/snapshots",
+    "core/transfer",
+    "core/cost",
+    "distros",
+)
 
 
 FILES = ("etcd/members.py", "etcd/ids.py", "etcd/kubernetes.py", "etcd/versions.py", "etcd/wal.py")
