@@ -106,7 +106,8 @@ def recover(
     if out not in ("", "yaml") or (out and (as_json or replaces)):
         fail(UsageError("-o takes yaml, and goes with neither --json nor --replace"), None)
     wanted = Wanted(words, namespaces, labels, replaces, empty_volumes, tuple(override or ()))
-    same = ["--kubeconfig", str(kubeconfig)] if kubeconfig else ["-i", str(inventory)]
+    same = ["--kubeconfig", str(kubeconfig)] if kubeconfig else []
+    same += ["-i", str(inventory)] if inventory.exists() else []
     same += ["--snapshot", snapshot, *(word for name in wanted.overrides for word in ("--override", name))]
     same += ["--identity", str(identity)] if identity else []
     same += ["--encryption-config", encryption_config] if encryption_config else []

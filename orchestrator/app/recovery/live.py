@@ -83,7 +83,7 @@ class Live:
         answers = dict(zip(asked, await self.ask(list(asked.values()), "compared"), strict=True))
         for owner in served:
             answer = answers.get(owner, resources[owner.api_version])
-            if answer.status in (0, 429):  # a login without the right is not: the plan then names the lost owner
+            if answer.status in (0, 401, 429) or answer.status >= 500:  # after 403, the plan names the lost owner
                 raise RefusedError(f"cannot ask for the owner {owner.kind} {owner.name}: {answer.message}", again())
         return {(it.namespace, it.uid): uid for it, answer in answers.items() if (uid := live_uid(answer))}
 

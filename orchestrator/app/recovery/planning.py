@@ -13,7 +13,7 @@ from orchestrator.core.objects.addresses import SERVICES, holders, with_addresse
 from orchestrator.core.objects.authored import changed_fields
 from orchestrator.core.objects.blockers import check_cluster, refuse_deletion
 from orchestrator.core.objects.compare import decide
-from orchestrator.core.objects.dependencies import BINDINGS, needs
+from orchestrator.core.objects.dependencies import BINDINGS, account_of_token, needs
 from orchestrator.core.objects.owners import dependents_first, managers_of, owners_of, with_owners
 from orchestrator.core.objects.recovery import (
     BEING_DELETED,
@@ -31,7 +31,7 @@ from orchestrator.core.objects.recovery import (
 from orchestrator.core.objects.requests import ask_for, is_early, is_taken, write
 from orchestrator.core.objects.selection import skipped
 from orchestrator.core.objects.served_versions import stores_status
-from orchestrator.core.objects.volumes import reconnect, volume_of
+from orchestrator.core.objects.volumes import awaited_volume, reconnect, volume_of
 from orchestrator.core.text import count
 from orchestrator.errors import RefusedError, again
 from orchestrator.etcd.registry import ObjectKey
@@ -72,14 +72,17 @@ class _Planning:
     absent: set[str] = field(default_factory=set)  # namespaces
 
     async def plan(self, selection: Selection) -> Recovery:
+        is_whole = not (self.wanted.what or self.wanted.labels)
+        whole_namespaces = {ObjectKey(NAMESPACES, "", name) for name in self.wanted.namespaces if is_whole}
         containers = await self.source.supporting(parents(selection.values))
         refuse_deletion(containers, self.wanted.overrides)
         alive = await self.live.owner_uids(owners_of({**containers, **selection.values}))
         fates = skipped(selection.values, alive)
         skips = {key: fate for key, fate in fates.items() if key not in selection.named}
         chosen = {key: it for key, it in selection.values.items() if key not in skips}
-        items = await self._parents({key: containers[key] for key in containers.keys() & parents(chosen) - {*chosen}})
-        items += await self._compare(chosen, containers)
+        needed = (parents(chosen) | whole_namespaces) - chosen.keys()
+        items = await self._parents({key: it for key, it in containers.items() if key in needed}, whole_namespaces)
+        items = await self._with_prerequisites([*items, *await self._compare(chosen, containers)])
         created = {it.key: self.stored[it.key] for it in items if it.fate is Fate.CREATE}
         refuse_deletion(created, self.wanted.overrides)
         items = [it.noting(why) if it.key in created and (why := _despite(fates, it)) else it for it in items]
@@ -91,14 +94,27 @@ class _Planning:
         missing = await self._missing(chosen, {it.key for it in items})
         return Recovery(ordered, refused, unknown, missing, instances=self._instances(chosen))
 
-    async def _parents(self, needed: Values) -> list[Item]:
-        """Return the namespaces and definitions that must be created first."""
+    async def _parents(self, needed: Values, asked_for: Collection[ObjectKey]) -> list[Item]:
+        """Return the namespaces and definitions that must be created first, or that are recovered as a whole."""
         found = await self._compare(needed, {})
         if deleted := [it.key.name for it in found if it.why == BEING_DELETED]:
             raise RefusedError(f"still being deleted: {', '.join(deleted)}; wait until it is gone", again())
-        found = [it for it in found if it.fate is Fate.CREATE]
-        self.absent = {it.key.name for it in found if it.key.resource == NAMESPACES}
-        return found
+        self.absent = {it.key.name for it in found if it.key.resource == NAMESPACES and it.fate is Fate.CREATE}
+        return [it for it in found if it.fate is Fate.CREATE or it.key in asked_for]
+
+    async def _with_prerequisites(self, items: list[Item]) -> list[Item]:
+        """Mark token Secrets whose account is gone, and existing claims whose volume is."""
+        planned = {it.key for it in items}
+        needed: dict[ObjectKey, ObjectKey] = {}
+        for it in items:
+            if name := awaited_volume(it, self.answers[it.key]):
+                needed[it.key] = ObjectKey(VOLUMES, "", name)
+            elif it.fate is Fate.CREATE and (account := account_of_token(it.key, it.value)):
+                needed[it.key] = account
+        needed = {key: other for key, other in needed.items() if other not in planned}
+        answers = dict(zip(needed, await self.live.ask([ask_for(it, "v1") for it in needed.values()]), strict=True))
+        gone = {key: needed[key] for key, answer in answers.items() if answer.status == _GONE.status}
+        return [_lacking(it, gone[it.key]) if it.key in gone else it for it in items]
 
     async def _ask(self, values: Values) -> None:
         self.stored |= await self.live.in_served_versions(values)
@@ -180,3 +196,10 @@ class _Planning:
 
 def _despite(fates: Mapping[ObjectKey, Fate], item: Item) -> str:
     return _DESPITE.get(fates[item.key], "") if item.key in fates else ""
+
+
+def _lacking(item: Item, gone: ObjectKey) -> Item:
+    if gone.resource == VOLUMES:
+        why = f"its volume {gone.name} is gone; for an empty one, delete the claim and add --empty-volumes"
+        return replace(item.noting(why), is_waiting=True)
+    return Item(item.key, Fate.IN_THE_WAY, f"its account is gone: recover serviceaccounts/{gone.name} with it")

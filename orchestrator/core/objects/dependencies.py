@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
-from orchestrator.core.objects.authored import built_in_kind
+from orchestrator.core.objects.authored import ACCOUNT, OF_ACCOUNT, built_in_kind
 from orchestrator.core.objects.recovery import CLAIMS, Values
 from orchestrator.etcd.registry import ObjectKey
 
@@ -61,6 +61,12 @@ def _at(value: Json, *path: str) -> Json:
     for name in path:
         value = (value or {}).get(name)
     return value
+
+
+def account_of_token(key: ObjectKey, value: Mapping[str, Json]) -> ObjectKey | None:
+    """Return the service account of a token Secret. Without it, the token controller deletes the Secret."""
+    name = _at(value, "metadata", "annotations", ACCOUNT) if value.get("type") == OF_ACCOUNT else None
+    return ObjectKey("serviceaccounts", key.namespace, name) if name and name != "default" else None
 
 
 def runs_pods(value: Mapping[str, Json]) -> bool:

@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 from urllib.parse import quote
 
 from orchestrator.core.hosts.api_calls import Answer, Request
-from orchestrator.core.objects.recovery import Fate, Item, Values
+from orchestrator.core.objects.recovery import WRITTEN, Fate, Item, Values
 
 Json = Any
 Reference = Mapping[str, Json]
@@ -71,35 +71,41 @@ def with_owners(
     """Return the item with the references that it had, as far as their owners exist or are recovered, too.
 
     ``alive`` has each live owner's UID by namespace and old UID; ``coming`` are the old UIDs of objects to be created.
-    An unchanged live object that has lost its owners gets them back, so that an interrupted recovery can be repeated.
+    A live object gets its owners back if it has none, as after an interrupted recovery, or if it has their old UIDs.
     """
-    is_orphan = item.fate is Fate.SAME and not references(live.body)
-    if not (item.fate is Fate.CREATE or is_orphan):
+    if item.fate is Fate.IN_THE_WAY:
         return item
-    kept, later = list[Reference](), list[Reference]()
-    for it in references(stored):
-        if uid := alive.get((item.key.namespace, it["uid"])):
-            kept.append({**it, "uid": uid})
-        elif it["uid"] in coming:
-            later.append(it)
-        elif not is_orphan:
-            item = item.noting(f"without its owner {_name(it)}, which is not in the cluster")
-    if not (kept or later):
+    namespace, is_new = item.key.namespace, item.fate is Fate.CREATE
+    present = [] if is_new else references(live.body)
+    stale = {uid for it in present if (uid := it["uid"]) in coming or alive.get((namespace, uid), uid) != uid}
+    if not stale and (present or item.fate is Fate.DIFFERS):
         return item
-    if is_orphan:
+    lost = [it for it in references(stored) if not present or it["uid"] in stale]
+    living = [{**it, "uid": alive[namespace, it["uid"]]} for it in lost if (namespace, it["uid"]) in alive]
+    absent = [it for it in lost if (namespace, it["uid"]) not in alive]
+    later = [it for it in absent if it["uid"] in coming]
+    if is_new and (gone := [it for it in absent if it not in later]):
+        item = item.noting(f"without its owner {_names(gone)}, which is not in the cluster")
+    if not (living or later):
+        return item
+    if not is_new:
+        item = item.noting(f"to its owner {_names([*living, *later])}")
+    if item.fate not in WRITTEN:
         metadata = {"name": item.key.name, "uid": live.body["metadata"]["uid"]}
         body = {"apiVersion": live.body["apiVersion"], "kind": live.body["kind"], "metadata": metadata}
-        why = f"to its owner {', '.join(map(_name, (*kept, *later)))}"
-        item = replace(item, fate=Fate.RECONNECT, why=why, value=body)
-    return replace(item, value=_owned(item.value, kept), later_owners=tuple(later))
+        item = replace(item, fate=Fate.RECONNECT, value=body)
+    owners = [*(it for it in present if it["uid"] not in stale), *living]
+    return replace(
+        item, value=_owned(item.value, owners) if owners or present else item.value, later_owners=tuple(later)
+    )
 
 
-def _name(reference: Reference) -> str:
-    return f"{reference['kind']} {reference['name']}"
+def _names(owners: Iterable[Reference]) -> str:
+    return ", ".join(f"{it['kind']} {it['name']}" for it in owners)
 
 
 def _owned(value: Mapping[str, Json], owners: list[Reference]) -> Mapping[str, Json]:
-    return {**value, "metadata": {**value["metadata"], "ownerReferences": owners}} if owners else value
+    return {**value, "metadata": {**value["metadata"], "ownerReferences": owners}}
 
 
 def dependents_first(items: Iterable[Item]) -> list[Item]:

@@ -46,8 +46,8 @@ _GOOD_ENDS = ("Complete", "Completed", "Finished", "PartiallyFailed", "Succeeded
 _BAD_ENDS = ("Error", "Failed", "FailedValidation")
 _TASKS = ("Backup", "Job", "Restore", "Run", "Task", "Workflow")
 """Endings of kinds for which a failure is final. A failed database or cluster is still wanted."""
-_LONG_LIVED = ("ClusterServiceVersion", "DataVolume")
-"""Kinds of OLM and KubeVirt whose phase is `Succeeded` for as long as they are in use."""
+_LONG_LIVED = ("Canary", "ClusterServiceVersion", "DataVolume", "Rollout")
+"""Kinds of Flagger, OLM, KubeVirt and Argo that report success for as long as they are in use."""
 
 
 def skipped(values: Values, live_owners: Collection[tuple[str, str]] | None = None) -> dict[ObjectKey, Fate]:
@@ -57,6 +57,9 @@ def skipped(values: Values, live_owners: Collection[tuple[str, str]] | None = No
     object whose controller is neither there nor among ``values`` is not skipped: nothing would recreate it.
     """
     uids = {it["metadata"].get("uid") for it in values.values()}
+    paused = {
+        it["metadata"].get("uid") for key, it in values.items() if key.resource == "deployments" and _is_paused(it)
+    }
     selecting = {
         (key.namespace, key.name)
         for key, it in values.items()
@@ -71,7 +74,7 @@ def skipped(values: Values, live_owners: Collection[tuple[str, str]] | None = No
             found[key] = Fate.ENDED
         elif key.resource in _EXCLUDED:
             found[key] = Fate.EXCLUDED
-        elif has_controller or has_service or _is_generated(key, value):
+        elif (has_controller and uid not in paused) or has_service or _is_generated(key, value):
             found[key] = Fate.MADE_AGAIN
     return found
 
@@ -80,6 +83,11 @@ def recreating_owner(resource: str, value: Mapping[str, Json]) -> Mapping[str, J
     """Return the reference to the built-in controller that recreates this object; empty if there is none."""
     owners = value["metadata"].get("ownerReferences") or ()
     return next((it for it in owners if it.get("controller") and resource in _RECREATES.get(built_in_kind(it), ())), {})
+
+
+def _is_paused(deployment: Mapping[str, Json]) -> bool:
+    """A paused Deployment creates no ReplicaSet."""
+    return bool((deployment.get("spec") or {}).get("paused"))
 
 
 def _is_generated(key: ObjectKey, value: Mapping[str, Json]) -> bool:
@@ -118,7 +126,7 @@ def _is_custom(value: Mapping[str, Json]) -> bool:
 def _custom_has_ended(kind: str, status: Mapping[str, Json]) -> bool:
     if kind == "VolumeSnapshot":  # it would take a new snapshot under the old name
         return status.get("readyToUse") is True
-    if kind in _LONG_LIVED:
+    if kind in _LONG_LIVED or _condition(status, "Available") == "True":
         return False
     phase = status.get("phase") or status.get("state")
     if phase in _GOOD_ENDS or any(status.get(name) for name in _END_TIMES):

@@ -24,6 +24,13 @@ def volume_of(item: Item) -> str:
     return str((item.value.get("spec") or {}).get("volumeName") or "")
 
 
+def awaited_volume(item: Item, live: Answer) -> str:
+    """Return the volume that an existing claim names but is not bound to; empty for anything else."""
+    if item.key.resource != CLAIMS or not live.is_good or (live.body.get("status") or {}).get("phase") == "Bound":
+        return ""
+    return str((live.body.get("spec") or {}).get("volumeName") or "")
+
+
 def reconnect(claim: Item, live: Answer, stored: Mapping[str, Json] | None, *, empty: bool) -> tuple[Item, ...]:
     """The claim, and what must be done first with the volume that it names, so that it gets its data back.
 

@@ -306,6 +306,22 @@ def test_finished_work_comes_back_only_by_name(plane: ControlPlane) -> None:
     assert "orchestrator recover workflows.flows.example.org --kubeconfig" in hint
 
 
+def test_the_namespace_itself_is_compared_and_a_token_needs_its_account(plane: ControlPlane) -> None:
+    plane.kubectl("create", "namespace", "meshed")
+    plane.kubectl("label", "namespace/meshed", "injection=on")
+    plane.kubectl("create", "serviceaccount", "ci", "--namespace=meshed")
+    metadata = {"name": "ci", "namespace": "meshed", "annotations": {"kubernetes.io/service-account.name": "ci"}}
+    create(plane, "Secret", "ci", metadata=metadata, type="kubernetes.io/service-account-token")
+    plane.snapshot(plane.folder / "meshed.db")
+    plane.kubectl("label", "namespace/meshed", "injection-")
+    plane.kubectl("delete", "secret/ci", "serviceaccount/ci", "--namespace=meshed")
+    words = ("-n", "meshed", "--confirm", NAME)
+    assert "recover serviceaccounts/ci with it" in recover(plane, "secrets", *words, snapshot="meshed.db").err
+    ended = recover(plane, *words, "--replace", snapshot="meshed.db")
+    assert (ended.code, "namespaces meshed: metadata.labels.injection" in ended.err) == (0, True), ended
+    assert get(plane, "namespace/meshed")["metadata"]["labels"]["injection"] == "on"
+
+
 def test_a_snapshot_taken_during_the_deletion_is_refused(plane: ControlPlane) -> None:
     plane.kubectl("create", "namespace", "going")
     create(plane, "ConfigMap", "slow", namespace="going")
@@ -328,6 +344,10 @@ def test_missing_cluster_wide_objects_are_named_with_their_command(plane: Contro
     plane.snapshot(plane.folder / "needy.db")
     plane.kubectl("delete", f"--filename={MANIFESTS}/needy.yml", "--timeout=120s")
 
+    for _ in range(2):
+        ended = recover(plane, "pvc/copy", "-n", "needy", "--confirm", NAME, snapshot="needy.db")
+        assert (ended.code != 0, "its volume needy is gone" in ended.err) == (True, True), ended
+    plane.kubectl("delete", "pvc/copy", "--namespace=needy")
     ended = recover(plane, "-n", "needy", "--empty-volumes", "--confirm", NAME, snapshot="needy.db")
     assert (ended.code, "cannot work yet" in ended.error) == (10, True), ended
     assert not {"dataSource", "dataSourceRef", "volumeName"} & get(plane, "pvc/copy", "needy")["spec"].keys()

@@ -191,6 +191,24 @@ def test_an_orphan_of_an_interrupted_recovery_gets_its_owner() -> None:
     assert with_owners(Item(DEPLOYMENT, Fate.SAME), owned("a"), adopted, alive, ()).fate is Fate.SAME
 
 
+@pytest.mark.parametrize("fate", [Fate.SAME, Fate.DIFFERS])
+def test_a_live_reference_to_a_recovered_owner_gets_the_new_uid(fate: Fate) -> None:
+    item = with_owners(Item(DEPLOYMENT, fate), owned("a"), live(owned("a", "other")), {}, {"a"})
+    assert (item.fate, uids_of(item), uids_of(adopt(item, {"a": "new"}))) == (
+        Fate.RECONNECT,
+        ["other"],
+        ["other", "new"],
+    )
+
+
+def test_a_replaced_stand_in_gets_the_owner() -> None:
+    answer = live(made("Secret", data={"a": "b"}))
+    item = with_owners(
+        decide(DEPLOYMENT, owned("a"), answer, replaces=True), owned("a"), answer, {("shop", "a"): "a"}, ()
+    )
+    assert (item.fate, uids_of(item)) == (Fate.REPLACE, ["a"])
+
+
 def test_dependents_come_before_their_owners_even_in_a_cycle() -> None:
     chain = {"a": (), "b": ({"uid": "a"},), "c": ({"uid": "b"},), "x": ({"uid": "x"},)}
     items = (Item(ObjectKey("w.io", "", uid), Fate.CREATE, uid=uid, later_owners=it) for uid, it in chain.items())

@@ -45,6 +45,11 @@ def test_a_controller_that_is_gone_recreates_nothing():
     assert fate("pods", pod, ("replicasets", made("ReplicaSet", "apps/v1")), live=()) is Fate.MADE_AGAIN
 
 
+def test_a_paused_deployment_recreates_nothing():
+    paused = ("deployments", made("Deployment", "apps/v1", spec={"paused": True}))
+    assert fate("replicasets", made("ReplicaSet", owner=("apps/v1", "Deployment")), paused) is None
+
+
 def test_only_a_generated_token_is_recreated():
     secret = made("Secret", type="kubernetes.io/service-account-token")
     secret["metadata"]["annotations"] = {"kubernetes.io/service-account.name": "web"}
@@ -85,6 +90,8 @@ def condition(name, status):
         ("snapshot.storage.k8s.io/v1", "VolumeSnapshot", {"readyToUse": True}, True),
         ("cluster.x-k8s.io/v1beta1", "Cluster", {"phase": "Failed"}, False),
         ("operators.coreos.com/v1alpha1", "ClusterServiceVersion", {"phase": "Succeeded"}, False),
+        ("argoproj.io/v1alpha1", "Rollout", condition("Completed", "True"), False),
+        ("example.com/v1", "App", {"phase": "Completed", **condition("Available", "True")}, False),
         ("example.com/v1", "Job", "done", False),
         ("example.com/v1", "Pod", {"phase": {"a": 1}, "conditions": "none"}, False),
     ],
