@@ -2,23 +2,21 @@
 
 from __future__ import annotations
 
-import contextlib
 import json
-from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
 from orchestrator.core.snapshots.backups import BackupFacts
 from tests.e2e.lab import truth
-from tests.e2e.lab.commands import each, wait
-from tests.e2e.lab.hosts import DATA, MASTERS
+from tests.e2e.lab.commands import each
+from tests.e2e.lab.divergence import change_value
+from tests.e2e.lab.hosts import MASTERS
 from tests.e2e.lab.lab import Lab
 from tests.e2e.lab.laptop import Laptop
 from tests.support.age_keys import make_age_key
 
 AGENT = "/opt/kublr/bin/kublr"
-DATABASE = f"{DATA}/member/snap/db"
 PRECIOUS = "/registry/configmaps/default/precious"
 TRUE = "what all members hold"
 FAILS = f'#!/bin/sh\n[ "$2" != backup ] || {{ echo disk failure; exit 1; }}\nexec {AGENT}.real "$@"\n'
@@ -88,8 +86,7 @@ def test_a_member_that_differs_is_found_among_all_masters(
     assert json.loads(equal.out)["compared"]["equal"] == [master.name for master in MASTERS]
 
     odd = MASTERS[1].name
-    with stopped(fresh, odd):
-        fresh.exec(odd, ["sed", "-i", f"s/{TRUE}/{TRUE.upper()}/", DATABASE])
+    change_value(fresh, odd, TRUE)
     found = laptop.run(*arguments)
     assert found.code == 20, found
     told = json.loads(found.out)
@@ -115,18 +112,6 @@ def test_a_member_that_differs_is_found_among_all_masters(
     assert fresh.range(PRECIOUS, odd) == {PRECIOUS: TRUE.encode()}
     facts = told["facts"]["snapshot"]
     assert {str(it.hash) for it in truth.hashes(fresh, facts["revision"])} == {facts["hash_kv"]}
-
-
-@contextlib.contextmanager
-def stopped(lab: Lab, host: str) -> Iterator[None]:
-    """Whether no service of Kublr and no container runs on that host."""
-    lab.exec(host, ["systemctl", "stop", "kublr", "kublr-kubelet", "docker.socket", "docker"])
-    try:
-        wait(lambda: lab.succeeds(host, ["flock", "-n", DATABASE, "true"]), "the end of its etcd")
-        yield
-    finally:
-        lab.exec(host, ["systemctl", "start", "docker", "kublr"])
-        lab.wait_healthy()
 
 
 def no_snapshot_is_left(lab: Lab) -> None:

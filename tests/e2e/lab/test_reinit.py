@@ -9,6 +9,7 @@ import pytest
 
 from tests.e2e.lab import truth
 from tests.e2e.lab.commands import LabError, wait
+from tests.e2e.lab.divergence import change_value
 from tests.e2e.lab.hosts import DATA, MASTERS
 from tests.e2e.lab.lab import Lab
 from tests.e2e.lab.laptop import Laptop
@@ -97,19 +98,10 @@ def test_reinit_without_a_quorum_is_refused(fresh: Lab, laptop: Laptop) -> None:
     assert (refused.code, refused.error.partition(":")[0]) == (3, "quorum-missing"), refused
 
 
-_CHANGE_VALUE = f"""
-import mmap, re
-with open("{DATA}/member/snap/db", "r+b") as file, mmap.mmap(file.fileno(), 0) as data:
-    offsets = [found.start() for found in re.finditer(b"the-same-everywhere", data)]
-    assert offsets
-    for offset in offsets:
-        data[offset] = ord("X")
-"""
-
-
 def test_check_names_the_member_with_other_data_and_its_advice_repairs_it(fresh, laptop):
     fresh.put("/registry/configmaps/default/odd", "the-same-everywhere")
-    wait(lambda: fresh.succeeds("master-2", ["python3", "-c", _CHANGE_VALUE]), "the value in the database file")
+    assert len(truth.hashes(fresh)) == 1  # every member has applied the write
+    change_value(fresh, "master-2", "the-same-everywhere")
     checked = json.loads(laptop.run("check", "-i", fresh.inventory, "--json").out)
     assert "only master-2 holds different data" in checked["diagnosis"], json.dumps(checked["findings"])
     joined = laptop.run(*checked["next"].split()[1:], "--confirm", "lab")
