@@ -98,6 +98,8 @@ def whole_number(text: str, otherwise: object = 0) -> object:
 
 def printable(text: str) -> str:
     """Return a host's own text as one line without control characters for the terminal."""
+    if " " not in text and text.isprintable():
+        return text
     return harmless(" ".join(text.split()))
 
 

@@ -59,6 +59,7 @@ class Comparison:
         self._tallies: dict[tuple[str, str, Change], _Tally] = {}
         self._names = Names()
         self._one_history = True
+        self._folders: dict[tuple[bytes, Change], tuple[_Tally, str]] = {}  # with `every_name`: saves parsing each key
 
     def add(self, user_key: bytes, mod_revision: int) -> None:
         """Add a live key and the revision that last wrote it. Raises ``AnswerError`` if names take too much memory."""
@@ -81,6 +82,12 @@ class Comparison:
         return self._one_history, tuple(self._row(resource, namespace) for resource, namespace in places)
 
     def _count(self, user_key: bytes, change: Change) -> None:
+        folder, _, name = user_key.rpartition(b"/")
+        if known := self._folders.get((folder, change)):
+            tally, lead = known
+            tally.total += 1
+            tally.names.append(lead + name.decode("utf-8", "replace"))
+            return
         key = read_key(self._prefix, user_key)
         place = key.resource, key.namespace, change
         if key.namespace and place not in self._tallies and self._names.used_bytes > NAMES_BYTES_MAX // 2:
@@ -89,6 +96,8 @@ class Comparison:
         tally.total += 1
         if self._every_name:
             tally.names.append(key.full_name)
+            if folder:
+                self._folders[folder, change] = tally, key.full_name.removesuffix(name.decode("utf-8", "replace"))
         elif len(tally.names) < (TELLING_NAMES if key.resource in TELLING else FIRST_NAMES):
             if change is Change.CREATED:  # all other names are the snapshot's
                 self._names.keep(

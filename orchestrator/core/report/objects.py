@@ -114,8 +114,9 @@ def change_lines(rows: Sequence[ResourceCost], changed: Iterable[ChangedObject] 
     below = {(it.resource, ObjectKey(it.resource, it.namespace, it.name).full_name): it for it in changed}
     for row in rows:
         for change, mark in MARKS.items():
+            start = f"{mark} {printable(row.resource)} "
             for name in row.of(change).names:
-                yield f"{mark} {printable(row.resource)} {printable(name)}"
+                yield start + printable(name)
                 if change is Change.CHANGED and (found := below.get((row.resource, name))):
                     yield from _field_lines(found)
 

@@ -1,4 +1,7 @@
-"""Give one member other data than the rest, without etcd noticing."""
+"""Make one member differ from the rest."""
+
+from collections.abc import Iterator
+from contextlib import contextmanager
 
 from tests.e2e.lab.commands import wait
 from tests.e2e.lab.hosts import DATA
@@ -7,12 +10,19 @@ from tests.e2e.lab.lab import Lab
 DATABASE = f"{DATA}/member/snap/db"
 
 
-def change_value(lab: Lab, host: str, value: str) -> None:
-    """Turn a value into capitals in that member's database. The member is stopped meanwhile: it moves its pages."""
+@contextmanager
+def stopped(lab: Lab, host: str) -> Iterator[None]:
+    """Stop Kublr's services and all containers on that host."""
     lab.exec(host, ["systemctl", "stop", "kublr", "kublr-kubelet", "docker.socket", "docker"])
     try:
         wait(lambda: lab.succeeds(host, ["flock", "-n", DATABASE, "true"]), "the end of its etcd")
-        lab.exec(host, ["sed", "-i", f"s/{value}/{value.upper()}/", DATABASE])
+        yield
     finally:
         lab.exec(host, ["systemctl", "start", "docker", "kublr"])
         lab.wait_healthy()
+
+
+def change_value(lab: Lab, host: str, value: str) -> None:
+    """Turn a value into capitals in that member's database. A running etcd would move its pages meanwhile."""
+    with stopped(lab, host):
+        lab.exec(host, ["sed", "-i", f"s/{value}/{value.upper()}/", DATABASE])

@@ -10,7 +10,7 @@ import pytest
 from orchestrator.core.snapshots.backups import BackupFacts
 from tests.e2e.lab import truth
 from tests.e2e.lab.commands import each
-from tests.e2e.lab.divergence import change_value
+from tests.e2e.lab.divergence import change_value, stopped
 from tests.e2e.lab.hosts import MASTERS
 from tests.e2e.lab.lab import Lab
 from tests.e2e.lab.laptop import Laptop
