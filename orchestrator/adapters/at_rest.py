@@ -14,6 +14,7 @@ import yaml
 from orchestrator.errors import UsageError
 from orchestrator.etcd.objects import CBOR, ENCRYPTED, PREFIX, ObjectError, encryption_of
 
+UNREADABLE = "the object is encrypted at rest"
 _BLOCK_BYTES, _GCM_NONCE_BYTES = 16, 12
 
 
@@ -45,7 +46,7 @@ class Keys:
         provider, name = encryption
         if provider == "kms":
             raise ObjectError(
-                f"encrypted at rest by the KMS provider {name}, which keeps its key: restore the snapshot into a spare "
+                f"{UNREADABLE} by the KMS provider {name}, which keeps its key: restore the snapshot into a spare "
                 "cluster whose API server reaches that provider, and read the object there"
             )
         candidates = [it for it in self.keys if value.startswith(it.prefix)]
@@ -57,7 +58,7 @@ class Keys:
         if self.keys:
             why = f"{self.source} has {'another key of that name' if candidates else 'no such key'}"
             why += "; pass the configuration of the snapshot's time with --encryption-config"
-        raise ObjectError(f"encrypted at rest with {provider} {name}: {why}")
+        raise ObjectError(f"{UNREADABLE} with {provider} {name}: {why}")
 
 
 NO_KEYS = Keys()

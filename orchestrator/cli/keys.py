@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from orchestrator.cli.complete import HERE
 from orchestrator.cli.session import opened
+from orchestrator.errors import OrchestratorError
 
 if TYPE_CHECKING:
     from orchestrator.adapters.at_rest import Keys
@@ -24,22 +25,34 @@ async def keys_through(cluster: Cluster, option: str | None) -> Keys:
     return await keys_on_host(cluster, location) if isinstance(location, OnHost) else keys_in_file(option)
 
 
-def read_keys(option: str | None, inventory: Path | None, *, asks_masters: bool) -> Keys:
-    """Return the same for a command without connections, which logs in only if it must. Raises UsageError."""
+def read_keys(option: str | None, inventory: Path | None) -> Keys:
+    """Return the keys in the named file, for a command without connections. Raises OrchestratorError."""
     from orchestrator.adapters.at_rest import NO_KEYS
-
-    if not (option or (inventory and asks_masters)):
-        return NO_KEYS
-    import asyncio
-
     from orchestrator.app.encryption_keys import keys_in_file
     from orchestrator.core.snapshots.locations import OnHost, parse_location
 
-    if option and not isinstance(parse_location(option), OnHost):
-        return keys_in_file(option)
+    if not option:
+        return NO_KEYS
+    return (
+        _fetch(inventory or Path(HERE), option) if isinstance(parse_location(option), OnHost) else keys_in_file(option)
+    )
+
+
+def masters_keys(inventory: Path) -> Keys:
+    """Return the masters' keys, or why there are none: the objects that are not encrypted can still be shown."""
+    from orchestrator.adapters.at_rest import Keys
+
+    try:
+        return _fetch(inventory, None)
+    except OrchestratorError as error:
+        return Keys(source=f"cannot get the masters' keys: {error.message}; pass them with --encryption-config")
+
+
+def _fetch(inventory: Path, option: str | None) -> Keys:
+    import asyncio
 
     async def fetch() -> Keys:
-        async with opened(inventory or Path(HERE), quiet=True) as cluster:
+        async with opened(inventory, quiet=True) as cluster:
             return await keys_through(cluster, option)
 
     return asyncio.run(fetch())

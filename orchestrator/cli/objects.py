@@ -90,7 +90,7 @@ def get(
     Example: orchestrator snapshot get backup.db -n shop --for-apply
     """
     from orchestrator.app import objects
-    from orchestrator.cli.keys import read_keys
+    from orchestrator.cli.keys import masters_keys, read_keys
     from orchestrator.etcd.objects import encryption_of
 
     def work() -> None:
@@ -99,7 +99,7 @@ def get(
         if not what and (everywhere or not namespace):
             following = program("orchestrator", "snapshot", "ls", file)
             raise UsageError("name an object, a kind, or a namespace with -n", following)
-        keys = read_keys(encryption_config, inventory, asks_masters=False)
+        keys = read_keys(encryption_config, inventory)
         with read_alone(file, inventory, quiet=quiet) as (source, reporter):
             store = objects.open_store(source.path, reporter)
             (wanted,) = objects.queries(store, _joined(what, name), ["" if everywhere else namespace], keys)
@@ -113,8 +113,8 @@ def get(
                 stored = objects.with_namespace(store, stored, namespace)
         if for_apply and not show_secrets:
             stored = _without_secrets(stored)
-        if not encryption_config and any(encryption_of(it.value) for it in stored):
-            keys = read_keys(None, inventory, asks_masters=True)
+        if inventory and not encryption_config and any(encryption_of(it.value) for it in stored):
+            keys = masters_keys(inventory)
         found = objects.read(stored, keys, secrets=show_secrets)
         _print_found(list(objects.applicable(found, is_named=bool(wanted.name)) if for_apply else found), out)
 
@@ -182,15 +182,16 @@ def diff(
 
     Example: orchestrator snapshot diff monday.db tuesday.db
     """
+    from orchestrator.adapters.at_rest import UNREADABLE
     from orchestrator.adapters.screen.pieces import print_indented
     from orchestrator.adapters.screen.reporters import stdout
     from orchestrator.app import objects
     from orchestrator.app.diff import compare, compare_values
-    from orchestrator.cli.keys import read_keys
+    from orchestrator.cli.keys import masters_keys, read_keys
     from orchestrator.core.report.objects import change_lines, changes_json
 
     def work() -> None:
-        keys = read_keys(encryption_config, inventory, asks_masters=values)
+        keys = read_keys(encryption_config, inventory)
         with (
             read_alone(old, inventory, quiet=quiet) as (one, _),
             read_alone(new, inventory, quiet=quiet) as (other, reporter),
@@ -199,6 +200,11 @@ def diff(
             rows = compare(before, after, keys)
             inside = rows if values else ()
             changed = tuple(compare_values(before, after, inside, keys, show_secrets=show_secrets))
+            if inventory and not encryption_config and any(it.fault.startswith(UNREADABLE) for it in changed):
+                with reporter.aside():
+                    keys = masters_keys(inventory)
+                rows = compare(before, after, keys)
+                changed = tuple(compare_values(before, after, rows, keys, show_secrets=show_secrets))
         if as_json:
             print_json(changes_json(rows, changed))
         else:

@@ -128,7 +128,7 @@ def recover(
 
         from orchestrator.adapters.kubectl import Kubectl
 
-        keys = partial(_given, read_keys(encryption_config, inventory, asks_masters=False))
+        keys = partial(_given, read_keys(encryption_config, inventory))
         with read_alone(snapshot, inventory, quiet=quiet) as (source, reporter), Kubectl(file) as api:
             refuse_other_name(api.cluster, confirm)
             asyncio.run(_recover(api, api.cluster, source, keys, reporter, asked))
