@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from typing import Any
 
@@ -164,9 +164,16 @@ class Line:
         """Return True if the plan shows this command, or if the command never appears in a plan."""
         if (command.words, command.script) in self._shown or command.argv[0] in OUTSIDE_THE_PLAN:
             return True
+        if command.values.get("hash_at", "").isdecimal() and _at_any_revision(command) in self._shown:
+            return True
         if command.argv[:2] == ("sh", "-c") and command.argv[2].startswith("exit "):
             return True  # records the exit status of a hook on the laptop
         return command.argv == ("true",)
+
+
+def _at_any_revision(command: Command) -> tuple[tuple[str, ...], str]:
+    """A probe that hashes the members in turn learns the revision only from the first one."""
+    return replace(command, values={**command.values, "hash_at": "REVISION"}).words, command.script
 
 
 def commands_of(plan: Plan) -> frozenset[tuple[tuple[str, ...], str]]:
@@ -176,6 +183,8 @@ def commands_of(plan: Plan) -> frozenset[tuple[tuple[str, ...], str]]:
         probes = [phase.requires, phase.barrier]
         probes += [probe for step in phase.steps for probe in (step.requires, step.done_if)]
         calls: list[Exec | Script | Hook] = [look.call for probe in probes if probe for look in probe.looks]
+        hashing = (look for probe in probes if probe and probe.in_turn for look in probe.looks)
+        found |= {_at_any_revision(plan.command(look.call)) for look in hashing}
         for step in phase.steps:
             match step.act:
                 case Exec() | Script() | Hook():

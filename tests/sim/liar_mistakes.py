@@ -143,8 +143,8 @@ def believe_one_master_about_the_workers(patch: Patch) -> None:
 def judged(change: Callable[[list[Output]], list[Output]]) -> Callable[[Patch], None]:
     """Judge other answers than those that the hosts have given, where an exit status decides."""
 
-    def mistaken(probe: Probe, outputs: Sequence[Output]) -> Verdict:
-        return judge(probe, change(list(outputs)) if probe.judge is Judge.EXIT else outputs)
+    def mistaken(probe: Probe, outputs: Sequence[Output], *, hashed: bool = True) -> Verdict:
+        return judge(probe, change(list(outputs)) if probe.judge is Judge.EXIT else outputs, hashed=hashed)
 
     return lambda patch: patch.setattr(engine_looks, "judge", mistaken)
 

@@ -161,9 +161,9 @@ def believe_that_what_died_is_done(patch: Patch) -> None:
 
 
 def prove_by_health_alone(patch: Patch) -> None:
-    def healthy(probe: Probe, outputs: list[Output]) -> Verdict:
+    def healthy(probe: Probe, outputs: list[Output], *, hashed: bool = True) -> Verdict:
         if probe.judge not in (Judge.MEMBER, Judge.AGREE):
-            return judge(probe, outputs)
+            return judge(probe, outputs, hashed=hashed)
         shown = [read_shown(output) for output in outputs]
         well = all(it.hashkv_now if probe.judge is Judge.MEMBER else '"true"' in it.health for it in shown)
         return Verdict(Answer.YES if well else Answer.NO)

@@ -35,7 +35,7 @@ def test_a_full_disk_is_told(arguments: tuple[str, ...]) -> None:
     with Path("/dev/full").open("w") as full:
         ended = subprocess.run([*PROGRAM, *arguments], stdout=full, stderr=subprocess.PIPE, text=True, check=False)
     assert ended.returncode == 1
-    assert ended.stderr.splitlines()[::2] == [
+    assert [line for line in ended.stderr.splitlines() if not line.startswith("log: ")] == [
         "error: cannot write to standard output: No space left on device",
         f"next: orchestrator {' '.join(arguments)}",
     ]

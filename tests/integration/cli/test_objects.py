@@ -150,7 +150,8 @@ def test_no_signal_leaves_a_decrypted_snapshot(path: Path, tmp_path: Path, numbe
 
 
 def test_readable_part_of_a_damaged_file_is_listed(tmp_path):
-    whole = bytearray(snapshots.make_snapshot(tmp_path, keys=300, value_bytes=200).read_bytes())
+    intact = snapshots.make_snapshot(tmp_path, keys=300, value_bytes=200)
+    whole = bytearray(intact.read_bytes())
     while (offset := whole.find(snapshots.key_of(150).encode())) >= 0:  # freed pages have copies
         page = offset // 4096 * 4096
         whole[page : page + 4096] = bytes(4096)
@@ -159,7 +160,8 @@ def test_readable_part_of_a_damaged_file_is_listed(tmp_path):
     database.write_bytes(whole)
     ended = orchestrator("ls", tmp_path / "data", "configmaps")
     assert (ended.code, "damaged page" in ended.err) == (0, True), ended
-    assert 250 < len(ended.out.splitlines()) < 300
+    everything = len(orchestrator("ls", intact, "configmaps").out.splitlines())
+    assert everything * 250 / 300 < len(ended.out.splitlines()) < everything
 
 
 def test_error_names_the_compressed_file_and_not_its_copy(path, tmp_path):

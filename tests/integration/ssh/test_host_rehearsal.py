@@ -30,7 +30,7 @@ class Site:
     inventory: Path
 
     def argv(self, *words: str | Path) -> list[str]:
-        options = ("-i", self.inventory, "--on", "worker-1", "--quiet")  # a later --on counts
+        options = ("-i", self.inventory, *(() if "--on" in words else ("--on", "worker-1")), "--quiet")
         return [sys.executable, "-m", "orchestrator", "rehearse", *map(str, (*options, *words))]
 
     @property

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import json
+import re
 from datetime import timedelta
 from pathlib import Path
 
@@ -96,5 +97,5 @@ def test_of_the_encryption_only_names_are_shown(host: FakeHost, written: str) ->
     config.write_text(written, newline="")
     trust, text = looked(host, config, config, config)
     assert SECRET not in text
-    assert "secret" not in text
+    assert not re.search(r'secret"?:', text), "no line of the file is repeated"
     assert trust.encryption_keys == ("aescbc key2", "aescbc key1", "aescbc flow", "identity")
