@@ -7,9 +7,11 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
+from orchestrator.adapters.at_rest import NO_KEYS
 from orchestrator.adapters.screen.reporters import QuietReporter
 from orchestrator.adapters.yaml import write_yaml
-from orchestrator.app.objects import Wanted, find, open_store, read
+from orchestrator.app.objects import find, open_store, read
+from orchestrator.etcd.store import Query
 from tests.e2e.lab.laptop import Laptop
 from tests.e2e.real.build import Versions, build_kubernetes
 from tests.e2e.real.loopback import MANIFESTS, ControlPlane
@@ -57,7 +59,9 @@ def test_every_kind_that_the_api_server_stores_is_read(tmp_path: Path) -> None:
 def _compare_through_yaml(plane: ControlPlane, path: Path) -> None:
     """kubectl must read the YAML of every object as that object."""
     store = open_store(path, QuietReporter())
-    values = [it.value for it in read(find(store, Wanted()), secrets=True) if "name" in it.value.get("metadata", ())]
+    values = [
+        it.value for it in read(find(store, [Query()]), NO_KEYS, secrets=True) if "name" in it.value.get("metadata", ())
+    ]
     assert ODD["spec"] in [it.get("spec") for it in values]
     text = "---\n".join(map(write_yaml, values))
     words = ("patch", "--local", "--type=merge", "--patch={}", "--filename=-", "--output=json", "--show-managed-fields")
@@ -74,8 +78,8 @@ def _beta_resources(plane: ControlPlane) -> Iterator[str]:
 
 def _compare(path: Path, shown: dict[tuple[int, str], Any]) -> set[str]:
     """Compare each object that nobody has written between the answer and the snapshot. Return their kinds."""
-    stored, kinds, wrong = list(find(open_store(path, QuietReporter()), Wanted())), set(), {}
-    for found, it in zip(read(stored, secrets=True), stored, strict=True):
+    stored, kinds, wrong = list(find(open_store(path, QuietReporter()), [Query()])), set(), {}
+    for found, it in zip(read(stored, NO_KEYS, secrets=True), stored, strict=True):
         if api := not found.fault and shown.get((it.revision, found.value.get("apiVersion", ""))):
             kinds.add(api["kind"])
             if _without_null(found.value) != _without_null(api) or found.unknown:
