@@ -38,6 +38,6 @@ async def look_back(cluster: Cluster, most: int | None = None) -> RunHistory:
         except HaltedError as error:
             if state.plan_hosts:
                 unreadable[run] = error.message
-            elif any(state.records.values()):  # without a plan or a marker, the run never began
+            elif past.had_plan(state.records):
                 unreadable[run] = f"the plan of run {run} is missing on every master"
     return RunHistory(past.past_runs(seen, unreadable), unreadable)

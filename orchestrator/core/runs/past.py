@@ -48,6 +48,12 @@ class RunHistory:
     unreadable: Mapping[str, str] = field(default_factory=dict)
 
 
+def had_plan(records: Records) -> bool:
+    """Whether a step of a plan has begun. Backups, salvages and rehearsals leave markers, too, but have no plan."""
+    phases = {*PhaseName} - {PhaseName.STAGE}  # a salvage stages etcd, too
+    return any(record.step.partition(".")[0] in phases for of_host in records.values() for record in of_host)
+
+
 def past_runs(seen: Sequence[Seen], unreadable: Collection[str] = ()) -> tuple[PastRun, ...]:
     """Find what is left of each run, the newest first. A later run that is unreadable may have been a restore."""
     finishes = [run.plan for run in seen if run.plan.kind == "finish" and not _stopped_in(run)]

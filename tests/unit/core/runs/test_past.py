@@ -4,10 +4,13 @@ from __future__ import annotations
 
 from typing import Any
 
+import pytest
+
 from orchestrator.core.model.outcome import ActRecord, ActState
 from orchestrator.core.plans.undo.rollback import check_rollback
 from orchestrator.core.report.runs import left_lines, outcome, run_rows, runs_json
-from orchestrator.core.runs.past import RunHistory, Seen, finished_with, past_runs
+from orchestrator.core.runs.markers import parse_acts
+from orchestrator.core.runs.past import RunHistory, Seen, finished_with, had_plan, past_runs
 from orchestrator.core.runs.timeline import moment
 from tests.support import builders
 
@@ -84,3 +87,13 @@ def test_rows_and_json() -> None:
     )
     document = runs_json("prod-1", found, ["master-2"])
     assert (document.kind, document.silent, document.runs[0].can) == ("runs", ("master-2",), ("rollback", "finish"))
+
+
+@pytest.mark.parametrize(
+    ("step", "expected"),
+    [("commit.swap", True), ("rehearse.serve", False), ("backup.remove", False), ("stage.etcd", False)],
+)
+def test_a_backup_or_a_rehearsal_is_no_run_with_a_lost_plan(step, expected):
+    records = parse_acts(f"act {step} 1-abcdef done 0")
+    assert len(records) == 1
+    assert had_plan({"master-1": records}) is expected
