@@ -82,9 +82,7 @@ class Live:
         asked = {it: request for it in served if (request := ask_owner(it, resources[it.api_version]))}
         answers = dict(zip(asked, await self.ask(list(asked.values()), "compared"), strict=True))
         for owner in served:
-            answer = answers.get(owner, resources[owner.api_version])
-            if answer.status in (0, 401, 429) or answer.status >= 500:  # after 403, the plan names the lost owner
-                raise RefusedError(f"cannot ask for the owner {owner.kind} {owner.name}: {answer.message}", again())
+            require_answer(f"the owner {owner.kind} {owner.name}", answers.get(owner, resources[owner.api_version]))
         return {(it.namespace, it.uid): uid for it, answer in answers.items() if (uid := live_uid(answer))}
 
     async def refusal(self, item: Item, answer: Answer) -> str:
@@ -95,6 +93,15 @@ class Live:
         if not self._webhooks:
             self._webhooks = {it: await self.list_all(f"/apis/admissionregistration.k8s.io/v1/{it}") for it in WEBHOOKS}
         return f"{webhook_fault(webhook, self._webhooks)}: {answer.message.rpartition(': ')[2]}"
+
+
+def require_answer(what: str, answer: Answer) -> None:
+    """Raise RefusedError if the API server failed to say whether an object exists.
+
+    A login that may not read the object (403) does not block: it can still recover its own namespace.
+    """
+    if answer.status in (0, 401, 429) or answer.status >= 500:
+        raise RefusedError(f"cannot ask for {what}: {answer.message}", again())
 
 
 def _served(api_version: str, groups: Mapping[str, Answer]) -> str:

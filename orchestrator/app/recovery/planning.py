@@ -6,7 +6,7 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from orchestrator.app.recovery.live import Live
+from orchestrator.app.recovery.live import Live, require_answer
 from orchestrator.app.recovery.source import Selection, Source, Wanted
 from orchestrator.core.hosts.api_calls import Answer
 from orchestrator.core.objects.addresses import SERVICES, holders, with_addresses, without_refused_address
@@ -14,6 +14,7 @@ from orchestrator.core.objects.authored import changed_fields
 from orchestrator.core.objects.blockers import check_cluster, refuse_deletion
 from orchestrator.core.objects.compare import decide
 from orchestrator.core.objects.dependencies import BINDINGS, account_of_token, needs
+from orchestrator.core.objects.names import kubectl_name
 from orchestrator.core.objects.owners import dependents_first, managers_of, owners_of, with_owners
 from orchestrator.core.objects.recovery import (
     BEING_DELETED,
@@ -113,6 +114,8 @@ class _Planning:
                 needed[it.key] = account
         needed = {key: other for key, other in needed.items() if other not in planned}
         answers = dict(zip(needed, await self.live.ask([ask_for(it, "v1") for it in needed.values()]), strict=True))
+        for key, answer in answers.items():
+            require_answer(kubectl_name(needed[key]), answer)
         gone = {key: needed[key] for key, answer in answers.items() if answer.status == _GONE.status}
         return [_lacking(it, gone[it.key]) if it.key in gone else it for it in items]
 
@@ -186,6 +189,8 @@ class _Planning:
         needed = needs(chosen, await self.source.all_of(BINDINGS))
         stored = await self.source.supporting(key for key in needed if key not in planned)
         await self._ask(stored)
+        for key in stored:
+            require_answer(kubectl_name(key), self.answers[key])
         return {key: needed[key] for key in stored if self.answers[key].status == _GONE.status}
 
     def _instances(self, chosen: Values) -> tuple[str, ...]:

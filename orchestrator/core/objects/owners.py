@@ -85,7 +85,7 @@ def with_owners(
     absent = [it for it in lost if (namespace, it["uid"]) not in alive]
     later = [it for it in absent if it["uid"] in coming]
     if is_new and (gone := [it for it in absent if it not in later]):
-        item = item.noting(f"without its owner {_names(gone)}, which is not in the cluster")
+        item = item.noting(f"without its owner {_names(gone)}, which is gone or may not be read")
     if not (living or later):
         return item
     if not is_new:

@@ -178,7 +178,7 @@ def test_no_reference_is_written_with_a_uid_that_the_cluster_lacks() -> None:
     item = with_owners(decide(DEPLOYMENT, value, GONE, replaces=False), value, GONE, alive, {"coming"})
     assert (uids_of(item), item.why) == (
         ["lives", "other"],
-        "without its owner Sealed gone, which is not in the cluster",
+        "without its owner Sealed gone, which is gone or may not be read",
     )
     assert uids_of(adopt(item, {"coming": "new"})) == ["lives", "other", "new"]
 
