@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import AbstractContextManager
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Protocol
 
-from orchestrator.core.model.outcome import ANSWER_BYTES_MAX
+from orchestrator.core.model.outcome import ANSWER_BYTES_MAX, Output
 
 if TYPE_CHECKING:
     from orchestrator.core.hosts.api_calls import Answer, Request
-    from orchestrator.core.model.outcome import Command, Outcome, Output, Settled
+    from orchestrator.core.model.outcome import Command, Outcome, Settled
     from orchestrator.core.snapshots.backups import BackupFacts, FileFacts, Kept
     from orchestrator.core.transfer.chains import Chain
 
@@ -123,6 +123,31 @@ class Remote(Protocol):
         ...
 
     async def close(self) -> None: ...
+
+
+@dataclass(frozen=True, slots=True)
+class Connections:
+    """The results of logging in, by host name: the open connections, and why the other hosts have none."""
+
+    remotes: dict[str, Remote] = field(default_factory=dict)
+    failures: dict[str, Output] = field(default_factory=dict)
+
+    @classmethod
+    def of(cls, logins: Mapping[str, Remote | Output]) -> Connections:
+        """Separate the successful logins from the failed ones."""
+        return cls(
+            {host: login for host, login in logins.items() if not isinstance(login, Output)},
+            {host: login for host, login in logins.items() if isinstance(login, Output)},
+        )
+
+    @property
+    def hosts(self) -> set[str]:
+        """The names of all hosts, with or without a connection."""
+        return self.remotes.keys() | self.failures.keys()
+
+    async def look(self, host: str, command: Command) -> Output:
+        """Run a read-only command on the host, or return the failure of its login."""
+        return self.failures[host] if host in self.failures else await self.remotes[host].look(command)
 
 
 @dataclass(frozen=True, slots=True)

@@ -67,7 +67,7 @@ async def check(
     method = method or Method(known_strategy(cluster, ""))
     if all_must_answer:
         cluster.refuse_silent_masters()
-    cluster.reporter.note(f"checking {count(len(cluster.opened), 'host')}")
+    cluster.reporter.note(f"checking {count(len(cluster.opened.hosts), 'host')}")
     seen = await cluster.observe(all_must_answer=all_must_answer)
     cluster.inventory = complete(cluster.inventory, seen.views, nodes or {})
     findings = check_all(cluster.inventory, snapshot, seen.views, overrides, method)

@@ -27,7 +27,7 @@ from orchestrator.distros import DISTROS
 from orchestrator.engine.observe import Seen, observe, refuse_silent
 from orchestrator.engine.stop import Stop
 from orchestrator.errors import RefusedError
-from orchestrator.ports import Carrier, Remote, Reporter
+from orchestrator.ports import Carrier, Connections, Remote, Reporter
 
 if TYPE_CHECKING:
     from orchestrator.core.transfer.relay import Relay
@@ -44,7 +44,7 @@ class Cluster:
     inventory: Inventory
     distro: Distro
     scripts: Scripts
-    opened: dict[str, Remote | Output]
+    opened: Connections
     clock: SystemClock
     reporter: Reporter
     stop: Stop = field(default_factory=Stop)
@@ -60,12 +60,19 @@ class Cluster:
     @property
     def remotes(self) -> dict[str, Remote]:
         """The hosts that answer."""
-        return {name: remote for name, remote in self.opened.items() if not isinstance(remote, Output)}
+        return dict(self.opened.remotes)
+
+    async def connect(self, hosts: Iterable[str]) -> None:
+        """Log in to those of the hosts that have not been tried yet."""
+        tried = self.opened.hosts
+        if self.log_in and (untried := [host for host in hosts if host not in tried]):
+            added = Connections.of(await self.log_in(untried))
+            self.opened.remotes.update(added.remotes)
+            self.opened.failures.update(added.failures)
 
     async def open_workers(self) -> None:
         """Log in to the workers, too, if the command has begun without them."""
-        if self.log_in and (left := [host.name for host in self.inventory.workers if host.name not in self.opened]):
-            self.opened |= await self.log_in(left)
+        await self.connect(host.name for host in self.inventory.workers)
 
     def command(self, script: Script) -> Command:
         """The command that runs this script."""
@@ -73,16 +80,14 @@ class Cluster:
 
     async def look(self, host: str, script: Script, file_bytes: int = 0) -> Output:
         """The host's answer to a read-only script, or the reason why there is none."""
-        remote, command = self.opened[host], replace(self.command(script), file_bytes=file_bytes)
-        return remote if isinstance(remote, Output) else await remote.look(command)
+        return await self.opened.look(host, replace(self.command(script), file_bytes=file_bytes))
 
     async def observe(self, hosts: Collection[str] | None = None, *, all_must_answer: bool = True) -> Seen:
         """Probe all hosts, or these, in one round, and complete the inventory with what they report.
 
         Raises UnreachableError or LoginError if a master does not answer and ``all_must_answer``.
         """
-        opened = {name: it for name, it in self.opened.items() if hosts is None or name in hosts}
-        seen = await observe(self.inventory, opened, self.distro, self.scripts, self.clock)
+        seen = await observe(self.inventory, self.opened, self.distro, self.scripts, self.clock, only=hosts)
         if all_must_answer:
             seen.refuse_silent(self.inventory)
         self.inventory = complete(self.inventory, seen.views, {})
@@ -101,7 +106,7 @@ class Cluster:
     def refuse_silent_masters(self) -> None:
         """Raises UnreachableError or LoginError if there is no connection to a master."""
         masters = {host.name for host in self.inventory.stopped if host.name not in self.late}
-        refuse_silent({name: it for name, it in self.opened.items() if name in masters and isinstance(it, Output)})
+        refuse_silent({name: failure for name, failure in self.opened.failures.items() if name in masters})
 
 
 @asynccontextmanager
@@ -128,7 +133,7 @@ async def open_cluster(
                 inventory=inventory,
                 distro=distro,
                 scripts=Scripts(templates),
-                opened={**await fleet.open(names), **unasked},
+                opened=Connections.of({**await fleet.open(names), **unasked}),
                 clock=SystemClock(),
                 reporter=reporter,
                 stop=stop,

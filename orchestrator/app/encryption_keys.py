@@ -28,7 +28,7 @@ def keys_in_file(name: str) -> Keys:
 
 async def keys_on_host(cluster: Cluster, file: OnHost) -> Keys:
     """Read a configuration on a host. Raises UsageError."""
-    if file.host not in cluster.opened:
+    if file.host not in cluster.opened.hosts:
         raise UsageError(f"the inventory has no host {file.host}")
     output = await cluster.look(
         file.host, Script(file="recover/keys.sh", values={"file": file.path}, timeout_s=ANSWER_S)

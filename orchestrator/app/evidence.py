@@ -11,12 +11,13 @@ from orchestrator.core.cost.live_keys import member_to_ask
 from orchestrator.core.hosts.view import MasterView
 from orchestrator.core.model.cost import Cost
 from orchestrator.core.model.plan import MasterFacts, Plan
+from orchestrator.core.model.proof import Proof
 from orchestrator.core.proof.evidence import Census, Evidence, MemberEvidence, holds_look, read_member
 from orchestrator.errors import OrchestratorError
 from orchestrator.etcd.members import AnswerError
 
 
-async def find_evidence(cluster: Cluster, plan: Plan, proof: Mapping[str, str]) -> Evidence | None:
+async def find_evidence(cluster: Cluster, plan: Plan, proof: Proof | None) -> Evidence | None:
     """The evidence of a proven restore; None for another plan. Does not fail: ``missing`` says what was not read."""
     if plan.kind != "restore" or plan.snapshot is None or plan.restored is None:
         return None
@@ -49,7 +50,7 @@ async def _look_at_masters(cluster: Cluster, plan: Plan) -> dict[str, MasterView
 
 
 async def _ask_member(
-    cluster: Cluster, plan: Plan, view: MasterView, fact: MasterFacts, proof: Mapping[str, str]
+    cluster: Cluster, plan: Plan, view: MasterView, fact: MasterFacts, proof: Proof | None
 ) -> MemberEvidence:
     restored = plan.restored
     assert view.member.config is not None and restored is not None

@@ -36,7 +36,7 @@ async def examine(cluster: Cluster, views: Mapping[str, MasterView], *, compare_
     return (*findings, *compare_hashes(hashes, revision))
 
 
-async def _hash(cluster: Cluster, view: MasterView, revision: int) -> HashKv | str:
+async def _hash(cluster: Cluster, view: MasterView, revision: int) -> HashKv | AnswerError:
     assert view.member.config is not None
     values = {**peer_values(view.member.config), "revision": str(revision)}
     output = await cluster.look(view.host, Script(file="observe/hash.sh", values={**values}, timeout_s=HOLDS_S))
@@ -44,7 +44,7 @@ async def _hash(cluster: Cluster, view: MasterView, revision: int) -> HashKv | s
     try:
         return parse_hash_kv(body)
     except AnswerError:
-        return printable(output.detail or body.strip()[:100] or "no answer")
+        return AnswerError(printable(output.detail or body.strip()[:100] or "no answer"))
 
 
 async def _most_objects(cluster: Cluster, view: MasterView) -> Finding:

@@ -16,7 +16,7 @@ from orchestrator.core.hosts.facts import parse_facts
 from orchestrator.core.hosts.view import Claim
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.call import Script
-from orchestrator.core.model.outcome import ActRecord, Output
+from orchestrator.core.model.outcome import ActRecord
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.plans.agreed import (
     agreed_plan,
@@ -186,8 +186,8 @@ async def ask_hosts(cluster: Cluster, run: str, hosts: Sequence[Host] = ()) -> d
     found = {host.name: output for host, output in zip(asked, outputs, strict=True)}
     masters = {host.name for host in cluster.inventory.masters}
     if not any(name in masters and not output.failure for name, output in found.items()):
-        answers = {**cluster.opened, **found}
-        refuse_silent({name: it for name in masters if isinstance(it := answers.get(name), Output)})
+        answers = cluster.opened.failures | found
+        refuse_silent({name: answers[name] for name in masters if name in answers})
     return {name: parse_facts(output.text) for name, output in found.items() if not output.failure}
 
 

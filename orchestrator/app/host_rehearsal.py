@@ -22,7 +22,7 @@ from orchestrator.core.hosts.view import ApiServer
 from orchestrator.core.inventory.inventory import Role
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.header import Values
-from orchestrator.core.model.outcome import Ended, Outcome, Output
+from orchestrator.core.model.outcome import Ended, Outcome
 from orchestrator.core.plans.steps import script_of
 from orchestrator.core.runs.markers import number
 from orchestrator.core.snapshots import api_rehearsal
@@ -134,13 +134,10 @@ class _There:
 
 async def _log_in(cluster: Cluster, host: str) -> Remote:
     """The host, which may be a worker or a bastion. Raises UnreachableError or LoginError."""
-    if host not in cluster.opened and cluster.log_in:
-        cluster.opened |= await cluster.log_in([host])
-    remote = cluster.opened[host]
-    if isinstance(remote, Output):
-        refuse_silent({host: remote}, "repair the connection, or choose another host")
-    assert not isinstance(remote, Output)
-    return remote
+    await cluster.connect([host])
+    if failure := cluster.opened.failures.get(host):
+        refuse_silent({host: failure}, "repair the connection, or choose another host")
+    return cluster.remotes[host]
 
 
 async def _look_at_host(cluster: Cluster, host: str) -> tuple[Values, ApiServer]:

@@ -26,7 +26,7 @@ from orchestrator.core.inventory.draft import Draft, DraftHost, cluster_name, di
 from orchestrator.core.inventory.draft_text import text_of
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.inventory.login import Login
-from orchestrator.core.model.outcome import Failure, Output
+from orchestrator.core.model.outcome import Failure
 from orchestrator.core.snapshots.locations import parse_location
 from orchestrator.distros import DISTROS
 from orchestrator.distros.recognition import distribution_of, etcd_is
@@ -82,7 +82,7 @@ async def find_cluster(
     first = DraftHost(name_for(login.address), login.address)
     seed = Draft("cluster", "kubeadm", login, key, masters=(first,))
     async with _opened(seed, confirm, reporter) as (cluster, seed):
-        refuse_silent({name: it for name, it in cluster.opened.items() if isinstance(it, Output)}, "", again())
+        refuse_silent(cluster.opened.failures, "", again())
         distribution, view = await _recognise(cluster, seed)
         nodes, unknown = await _nodes(cluster, view) if backup is None else (backup.nodes, ())
         members = backup.members if backup else members_of(view)
@@ -100,7 +100,7 @@ async def find_cluster(
         etcd=etcd_is(distribution, view),
     )
     async with _opened(draft, confirm, reporter) as (cluster, draft):
-        silent = {host: why_silent(it) for host, it in cluster.opened.items() if isinstance(it, Output)}
+        silent = {host: why_silent(output) for host, output in cluster.opened.failures.items()}
     return Found(draft, silent, (*unknown, _ALONE) if len(masters) == 1 and backup is None else unknown)
 
 
@@ -110,8 +110,8 @@ async def _opened(draft: Draft, confirm: Confirm, reporter: Reporter) -> AsyncIt
     async with open_cluster(inventory_of(draft), reporter) as cluster:
         new = {
             host: cluster.host_key(host)
-            for host, it in cluster.opened.items()
-            if isinstance(it, Output) and it.failure is Failure.HOST_KEY and cluster.host_key(host)
+            for host, output in cluster.opened.failures.items()
+            if output.failure is Failure.HOST_KEY and cluster.host_key(host)
         }
         addresses = {host.name: host.address for host in cluster.inventory.hosts}
         if not new or not await confirm({f"{host} ({addresses[host]})": key for host, key in new.items()}):

@@ -181,7 +181,7 @@ async def _attempt(cluster: Cluster, coordinator: Coordinator, journal: FileJour
         if coordinator.result.failed_workers and coordinator.result.proof:
             return await _with_evidence(cluster, coordinator, journal, error)
         raise
-    _end_journal(journal, exit_code=0, proof=result.proof, outage_s=result.outage_s)
+    _end_journal(journal, exit_code=0, proof=result.proof.as_texts() if result.proof else {}, outage_s=result.outage_s)
     return await _with_evidence(cluster, coordinator, journal)
 
 

@@ -132,21 +132,22 @@ async def _candidates(
         if isinstance(end, Candidate):
             found.append(end)
         else:
-            failed[view.host] = end
+            failed[view.host] = str(end)
     return by_length(found), failed
 
 
-async def _log_end(cluster: Cluster, view: MasterView) -> Candidate | str:
+async def _log_end(cluster: Cluster, view: MasterView) -> Candidate | NoSnapshotError:
     """The end of the log of a master's member, or the reason why there is none."""
     if view.member.config is None:
-        return "its etcd configuration cannot be read"
+        return NoSnapshotError("its etcd configuration cannot be read")
     output = await cluster.look(view.host, look_at_log(view.member.config), LOG_BYTES_MAX)
     if output.exit_code != 0:
-        return output.detail or output.stdout[:200].decode("utf-8", "replace").strip() or str(output.failure)
+        printed = output.stdout[:200].decode("utf-8", "replace").strip()
+        return NoSnapshotError(output.detail or printed or str(output.failure))
     try:
         return read_candidate(view, output.stdout)
     except WalError as error:
-        return str(error)
+        return NoSnapshotError(str(error))
 
 
 async def _take(

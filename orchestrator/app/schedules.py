@@ -31,7 +31,7 @@ class Schedules:
 
 async def look_at_schedules(cluster: Cluster) -> tuple[dict[str, MasterSchedule], dict[str, str]]:
     """Every master's schedule and backups, and the masters that do not answer, with the reason."""
-    masters = [host for host in cluster.inventory.masters if host.name in cluster.opened]
+    masters = [host for host in cluster.inventory.masters if host.name in cluster.opened.hosts]
     files = {host.name: tuple(paths_of(host, cluster.inventory.cluster).values()) for host in masters}
     scripts = {name: look("observe/timer.sh", {"files": paths}) for name, paths in files.items()}
     answers = await asyncio.gather(*(cluster.look(host, script) for host, script in scripts.items()))

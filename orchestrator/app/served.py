@@ -9,6 +9,7 @@ from orchestrator.app.cluster import Cluster
 from orchestrator.app.evidence import count_again
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.plan import Plan
+from orchestrator.core.model.proof import Proof
 from orchestrator.core.proof.api_answers import ApiAnswers, api_looks, read_api, without_watch
 from orchestrator.core.proof.evidence import Evidence
 from orchestrator.core.proof.old_pods import END_OLD_PODS, OldPods, find_old_pods, looks_at_pods, read_ages
@@ -23,12 +24,10 @@ _RECOUNTS, _RECOUNT_AFTER_S = 6, 5.0
 """Together twice the life of an API server's lease."""
 
 
-async def ask_api_servers(
-    cluster: Cluster, plan: Plan, proof: Mapping[str, str], wait_s: float
-) -> tuple[ApiAnswers, ...]:
+async def ask_api_servers(cluster: Cluster, plan: Plan, proof: Proof | None, wait_s: float) -> tuple[ApiAnswers, ...]:
     """The answers of all API servers; none if the plan restores nothing. Asks again for ``wait_s`` if they are not yet
     as they should be. Does not fail: an answer says why it is missing."""
-    looks = {host: look for host, look in api_looks(plan).items() if host in cluster.opened}
+    looks = {host: look for host, look in api_looks(plan).items() if host in cluster.opened.hosts}
     if not looks:
         return ()
     cluster.reporter.phase(VERIFY, "etcd is proven; asking the API servers what they serve", tuple(looks))
@@ -48,7 +47,7 @@ async def ask_api_servers(
 
 
 async def judge_settled(
-    cluster: Cluster, plan: Plan, answers: Sequence[ApiAnswers], proof: Mapping[str, str], evidence: Evidence | None
+    cluster: Cluster, plan: Plan, answers: Sequence[ApiAnswers], proof: Proof | None, evidence: Evidence | None
 ) -> tuple[Served, Evidence | None]:
     """Judge the answers. Count again while the only failures are differences that short-lived objects can cause."""
     served, looks = judge_served(plan, answers, proof, evidence), api_looks(plan)
@@ -96,7 +95,7 @@ def api_error(served: Served | None) -> UnprovenError | None:
 
 async def ask_for_old_pods(cluster: Cluster, plan: Plan) -> tuple[OldPods, tuple[str, ...]]:
     """Find the pods that are older than the restored cluster, and the hosts that could not say."""
-    looks = {host: look for host, look in looks_at_pods(plan).items() if host in cluster.opened}
+    looks = {host: look for host, look in looks_at_pods(plan).items() if host in cluster.opened.hosts}
     outputs = await asyncio.gather(*(cluster.look(host, look) for host, look in looks.items()))
     ages = {host: read_ages(output.text) for host, output in zip(looks, outputs, strict=True) if output.exit_code == 0}
     return find_old_pods(ages), tuple(host for host in looks if host not in ages)

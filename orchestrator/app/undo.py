@@ -165,7 +165,7 @@ async def fenced(undoing: Undoing) -> Plan:
 
 
 async def _look(cluster: Cluster, kind: str) -> dict[str, MasterView]:
-    cluster.reporter.note(f"checking {count(len(cluster.opened), 'host')}")
+    cluster.reporter.note(f"checking {count(len(cluster.opened.hosts), 'host')}")
     seen = await cluster.observe()
     if kind == "put-back":  # the masters' configuration is what it writes
         return seen.views

@@ -76,7 +76,7 @@ async def _show(
         await _show_runs(cluster, inventory, LAST_RUNS, as_json=as_json)
         return None
     state, made = known
-    silent = tuple(sorted(cluster.opened.keys() - cluster.remotes.keys()))
+    silent = tuple(sorted(cluster.opened.failures))
     events = tuple(read_journal(run_folder(made.inventory.cluster, state.run)))
     lasts = outage(made, all_attempts(events, state.events))
     down = await down_in_run(cluster, state, made)
@@ -122,7 +122,7 @@ async def _show_runs(cluster: Cluster, inventory: Path, most: int | None, *, as_
     from orchestrator.core.report.runs import runs_json
 
     found, down = await look_back(cluster, most), await down_in_cluster(cluster)
-    silent = tuple(sorted(cluster.opened.keys() - cluster.remotes.keys()))
+    silent = tuple(sorted(cluster.opened.failures))
     if as_json:
         print_json(runs_json(cluster.inventory.cluster, found, silent, down))
         return

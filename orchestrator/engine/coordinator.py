@@ -12,9 +12,10 @@ from dataclasses import dataclass, field
 
 from orchestrator.core.model.outcome import Answer, Ended, Verdict
 from orchestrator.core.model.plan import Order, Pause, Phase, Plan, Probe, Push, Step
-from orchestrator.core.model.step_name import PhaseName, StepName
+from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.runs.late import ask_others, can_wait, missed_phases, next_phase, with_late_advice, without_late
 from orchestrator.core.runs.markers import Records
+from orchestrator.core.runs.phases import GIVE_BACK, give_back_steps, waits_for_operator
 from orchestrator.core.runs.progress import (
     batches,
     by_host,
@@ -33,14 +34,13 @@ from orchestrator.engine.fence import Fence
 from orchestrator.engine.hooks import Hooks
 from orchestrator.engine.late import Late
 from orchestrator.engine.looks import Looks
+from orchestrator.engine.recorder import ResultRecorder
 from orchestrator.engine.side_by_side import side_by_side
 from orchestrator.engine.steps import StepRunner
 from orchestrator.engine.stop import Stop
 from orchestrator.engine.transfer import Transfers
 from orchestrator.errors import HaltedError, InterruptedRunError, LockedError, OrchestratorError
 from orchestrator.ports import Clock, Journal, Remote, Reporter, Source
-
-GIVE_BACK: str = StepName.CLAIM_GIVE_BACK
 
 
 @dataclass(slots=True)
@@ -69,7 +69,7 @@ class Coordinator:
     _late: Late = field(init=False)
     _acting: Acting = field(init=False)
     _runner: StepRunner = field(init=False)
-    _was_up: bool = False  # an earlier attempt has ended the outage: a late master does not prolong it
+    _recorder: ResultRecorder = field(init=False)
     _opened_at_s: dict[PhaseName, float] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
@@ -87,6 +87,7 @@ class Coordinator:
             transfers=self.transfers,
         )
         self._runner = StepRunner(self._acting, self._looks, self._fence, self.clock, self.result, self._log)
+        self._recorder = ResultRecorder(self.result, self.clock)
 
     async def run(self) -> Result:
         """Carry the plan out, from the state that its hosts' markers show. Raises OrchestratorError."""
@@ -104,7 +105,8 @@ class Coordinator:
         return {host: [*found, *self._runner.progress.get(host, ())] for host, found in self._fence.records.items()}
 
     async def _run(self) -> Result:
-        self.stop.gracefully, self._was_up = True, self.result.up_at_s is not None
+        self.stop.gracefully = True
+        self._recorder.attempt_started()
         self.reporter.begin(tuple(phase.name for phase in self.plan.phases))
         self.reporter.note("waiting until no older step is running on the masters")
         stopped = [host.name for host in self.plan.inventory.stopped if host.name not in self.late]
@@ -121,7 +123,7 @@ class Coordinator:
         await self._late.record()
         missed = missed_phases(self.plan, records)
         await self._phases(phase for phase in missed if without_late(phase, self._late.hosts).steps)
-        self.result.etcd_down_at_s = None  # the others' etcd has stopped in an earlier attempt
+        self._recorder.caught_up()
         await self._phases(self.plan.phases[next_phase(self.plan, records) :])
         self._late.refuse_end()
         return self.result
@@ -167,14 +169,13 @@ class Coordinator:
             await self._roll(phase)
         else:
             await self._steps(phase)
-        if phase.name is PhaseName.VOLUMES and phase.steps:  # the operator's time is not outage
-            self.result.paused_s += self.clock.monotonic() - began_s
+        self._recorder.steps_ended(phase, began_s)
+        if waits_for_operator(phase):
             self._runner.time_has_passed = True
         self._check_stop()
         if phase.barrier:
             await self._barrier(phase, phase.barrier)
-        if phase.name in (PhaseName.START, PhaseName.API) and not self._was_up:
-            self.result.up_at_s = self.clock.monotonic()
+        self._recorder.phase_ended(phase)
 
     async def _steps(self, phase: Phase) -> None:
         ends: list[StepEnd] = []
@@ -186,9 +187,8 @@ class Coordinator:
                 break
         self._check_stop()
         failed = [end for end in ends if not end.ok]
-        if failed and phase.name is PhaseName.CLAIM:
-            await self._give_back([end.step.host for end in ends if end.ok])
         if failed:
+            await self._give_back(phase, [end.step.host for end in ends if end.ok])
             has_begun = any(end.ok for end in ends)
             late = [end.step.host for end in failed if has_begun and end.outcome and can_wait(end.step)]
             error = self._with_late_advice(failure_of(phase.name, failed, self.plan.run), phase, late)
@@ -236,15 +236,10 @@ class Coordinator:
             self.result.next_step = error.next_step
             raise error
 
-    async def _give_back(self, hosts: Sequence[str]) -> None:
-        """Release the hosts that this attempt has claimed, because another run was first and this one has not begun.
-
-        The step has its own name: a marker of the release phase would tell the next attempt that all is done.
-        """
-        release = self.plan.phase(PhaseName.RELEASE)
-        for step in release.steps if release else ():
-            if step.name == StepName.RELEASE_CLAIM and step.host in hosts:
-                await self.remotes[step.host].act(GIVE_BACK, self.attempt, self._acting.command(step))
+    async def _give_back(self, failed: Phase, hosts: Sequence[str]) -> None:
+        """Release the hosts that this attempt has claimed, if it could not claim all of them."""
+        for step in give_back_steps(self.plan, failed, hosts):
+            await self.remotes[step.host].act(GIVE_BACK, self.attempt, self._acting.command(step))
 
     async def _barrier(self, phase: Phase, barrier: Probe) -> None:
         dwells_from: list[float] = []
@@ -268,10 +263,7 @@ class Coordinator:
             error = self._with_late_advice(shut(phase.name, verdict, self.plan.run), phase, verdict.silent)
             is_stuck = barrier_is_stuck(self.plan, phase, verdict, self._fence.records)
             raise with_way_out(error, self.plan, phase.name) if is_stuck else error
-        if phase.name is PhaseName.STOP:
-            self.result.etcd_down_at_s = now
-        if phase.name is PhaseName.START:
-            self.result.proof, self.result.etcd_up_at_s = verdict.details, now
+        self._recorder.barrier_opened(phase, verdict, now)
 
     def _log(self, kind: str, **fields: object) -> None:
         """Write to the journal. If the laptop cannot write it, no new step starts."""

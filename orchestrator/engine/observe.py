@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import math
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 
 from orchestrator.core.checks.hosts import REFUSED_REMEDY, SILENT_REMEDY
@@ -17,7 +17,7 @@ from orchestrator.core.model.outcome import Failure, Output
 from orchestrator.core.text import one_per_line, with_advice
 from orchestrator.core.timeouts import LOOK_S, SLOW_REMEDY
 from orchestrator.errors import LoginError, NextStep, OrchestratorError, UnreachableError, again, ours
-from orchestrator.ports import Remote, WallClock
+from orchestrator.ports import Connections, WallClock
 
 STOPPED = (Role.MASTER, Role.API)
 """The roles of hosts that a restore stops. All of these hosts must answer."""
@@ -52,14 +52,16 @@ class Seen:
 
 async def observe(
     inventory: Inventory,
-    opened: Mapping[str, Remote | Output],
+    opened: Connections,
     distro: Distro,
     scripts: Mapping[str, str],
     clock: WallClock,
+    only: Collection[str] | None = None,
 ) -> Seen:
-    """Look at every host at once."""
-    hosts = [host for host in inventory.hosts if host.name in opened and host.role is not Role.SKIPPED]
-    answers = await asyncio.gather(*(_look_at(host, opened[host.name], distro, scripts, clock) for host in hosts))
+    """Probe every host at once, or ``only`` these hosts."""
+    names = opened.hosts if only is None else opened.hosts.intersection(only)
+    hosts = [host for host in inventory.hosts if host.name in names and host.role is not Role.SKIPPED]
+    answers = await asyncio.gather(*(_look_at(host, opened, distro, scripts, clock) for host in hosts))
     views: dict[str, MasterView] = {}
     silent: dict[str, Output] = {}
     for host, answer in zip(hosts, answers, strict=True):
@@ -71,12 +73,14 @@ async def observe(
 
 
 async def _without_newborn(
-    views: dict[str, MasterView], opened: Mapping[str, Remote | Output], scripts: Mapping[str, str]
+    views: dict[str, MasterView], opened: Connections, scripts: Mapping[str, str]
 ) -> dict[str, MasterView]:
     """Ask the masters about members that may have begun a cluster of their own: nearly always there is none."""
-    asked = [(it, remote) for it in doubts(views) if not isinstance(remote := opened[it.other], Output)]
-    answers = await asyncio.gather(*(remote.look(it.look.command(scripts[it.look.file])) for it, remote in asked))
-    newborn = {it.host for (it, _), output in zip(asked, answers, strict=True) if output.text.strip() == "no"}
+    asked = list(doubts(views))
+    answers = await asyncio.gather(
+        *(opened.look(doubt.other, doubt.look.command(scripts[doubt.look.file])) for doubt in asked)
+    )
+    newborn = {doubt.host for doubt, output in zip(asked, answers, strict=True) if output.text.strip() == "no"}
     return without_newborn(views, newborn)
 
 
@@ -110,10 +114,11 @@ def _named(host: str, detail: str) -> str:
 
 
 async def _look_at(
-    host: Host, remote: Remote | Output, distro: Distro, scripts: Mapping[str, str], clock: WallClock
+    host: Host, opened: Connections, distro: Distro, scripts: Mapping[str, str], clock: WallClock
 ) -> MasterView | Output:
-    if isinstance(remote, Output):
-        return remote
+    if host.name in opened.failures:
+        return opened.failures[host.name]
+    remote = opened.remotes[host.name]
     before = clock.time()
     script = distro.look_at_host(host)
     output = await remote.look(script.command(scripts[script.file]))

@@ -30,7 +30,7 @@ from orchestrator.engine.coordinator import Coordinator
 from orchestrator.engine.hooks import Hooks
 from orchestrator.errors import HaltedError, OrchestratorError, ours
 from orchestrator.etcd.frozen import canonical_json
-from orchestrator.ports import Source
+from orchestrator.ports import Connections, Source
 from tests.sim.clock import VirtualClock
 from tests.sim.cluster import OBSERVED, SNAPSHOT_FILE, with_data_entries
 from tests.sim.faults import Fate, Faults, Line
@@ -203,7 +203,7 @@ class _Laptop:
             inventory=self.world.inventory.leave_out(self.world.lost),
             distro=OBSERVED,
             scripts=builders.scripts(),
-            opened={name: remote for name, remote in self.remotes.items() if name not in self.world.lost},
+            opened=Connections({name: remote for name, remote in self.remotes.items() if name not in self.world.lost}),
             clock=cast(SystemClock, VirtualClock()),
             reporter=_Silence(self.line),
             late=self.world.late,

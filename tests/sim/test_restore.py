@@ -41,7 +41,7 @@ def test_an_undisturbed_restore_is_proven() -> None:
     story = undisturbed()
     assert story.violations == []
     result = story.endings[0].result
-    assert result and result.proof["hash_kv"] == str(SNAPSHOT.hash_kv(SNAPSHOT.revision))
+    assert result and result.proof and result.proof.hash_kv == SNAPSHOT.hash_kv(SNAPSHOT.revision)
     for host, left in story.left.items():
         assert "hosts file: 127.0.0.1\tlocalhost" in left, host
         assert not [it for it in left if "50-orchestrator-hold" in it or it.endswith(("/hold", "/alive", "/claim"))]
@@ -204,7 +204,7 @@ def test_a_master_that_starts_after_the_others_have_compacted_is_proven_by_them(
         story = tell({number: Fault(fate)}, wait_s=LATER_S, most_laptops=3)
         assert_same_end(story)
         result = story.endings[-1].result
-        assert result and [name for name in result.proof if name.endswith(" late")]
+        assert result and result.proof and result.proof.late
 
 
 WITH_PAUSE = builders.inventory(3, 1, volumes=Volumes.PAUSE)

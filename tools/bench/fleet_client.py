@@ -21,6 +21,7 @@ from orchestrator.adapters.templates import read_templates
 from orchestrator.core.scripts import Scripts
 from orchestrator.distros import DISTROS
 from orchestrator.engine.observe import observe
+from orchestrator.ports import Connections
 
 
 def resident_bytes() -> int:
@@ -43,7 +44,7 @@ async def facts(inventory_path: Path) -> dict[str, float]:
         opened_at = time.monotonic()
         connected = resident_bytes()
         looking_at = time.monotonic()
-        seen = await observe(inventory, opened, distro, scripts, SystemClock())
+        seen = await observe(inventory, Connections.of(opened), distro, scripts, SystemClock())
         looked_at = time.monotonic()
     return {
         "answers": len(seen.views),

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping
 from orchestrator.core.hosts.view import MasterView
 from orchestrator.core.model.finding import Finding, on_hosts, unchecked, warn
 from orchestrator.core.text import listed, quoted, size
-from orchestrator.etcd.members import HashKv
+from orchestrator.etcd.members import AnswerError, HashKv
 
 COMPARED_BYTES_MAX = 128 << 20
 """HashKV blocks a member's writes: for up to 6.5 s at 452 MiB on a loaded machine."""
@@ -93,8 +93,8 @@ def why_not_compared(views: Mapping[str, MasterView], *, is_asked_for: bool) -> 
     return None
 
 
-def compare_hashes(hashes: Mapping[str, HashKv | str], revision: int) -> Iterator[Finding]:
-    """Judge the members' hashes at one revision. A text stands for a member's refusal."""
+def compare_hashes(hashes: Mapping[str, HashKv | AnswerError], revision: int) -> Iterator[Finding]:
+    """Judge the members' hashes at one revision. An error stands for a member's refusal."""
     answered = {host: answer for host, answer in hashes.items() if isinstance(answer, HashKv)}
     compactions = [answer.compacted_revision for answer in answered.values()]
     usual = max(compactions, key=compactions.count, default=0)
@@ -103,7 +103,7 @@ def compare_hashes(hashes: Mapping[str, HashKv | str], revision: int) -> Iterato
         if isinstance(answer, HashKv) and answer.compacted_revision == usual:
             groups.setdefault(answer.hash_kv, []).append(host)
         else:
-            why = answer if isinstance(answer, str) else "it is compacted at another revision"
+            why = str(answer) if isinstance(answer, AnswerError) else "it is compacted at another revision"
             yield unchecked("data-differs", host, f"whether it has the others' data: {why}", "check again")
     if len(groups) < 2:
         return

@@ -6,6 +6,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
 
+from orchestrator.core.model.proof import Proof
+
 ANSWER_BYTES_MAX = 8 << 20
 """What a host may say, if it is not too heavy (`etcd/weight.py`). A page of keys, or the addresses of 10,000 Services,
 has 2 MB."""
@@ -138,12 +140,17 @@ class Answer(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Verdict:
-    """A judge's verdict on the answers. ``reasons`` is per host; ``details`` is for report and proof. ``slow`` are
-    the hosts that are reachable, but did not answer within the time limit."""
+    """A judge's verdict on the answers to a probe.
+
+    ``reasons`` is per host. ``slow`` are the hosts that are reachable, but did not answer within the time limit.
+    ``proof`` is set if etcd members were proven. ``late_reason`` says why a single member can be proven only by
+    comparison with the others.
+    """
 
     answer: Answer
     reasons: dict[str, str] = field(default_factory=dict)
-    details: dict[str, str] = field(default_factory=dict)
+    proof: Proof | None = None
+    late_reason: str = ""
     slow: tuple[str, ...] = ()
 
     @property

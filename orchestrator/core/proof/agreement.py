@@ -6,7 +6,7 @@ Pure: from the output of ``templates/host/start/is_equal.sh`` to a verdict.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 
 from orchestrator.core.hosts.facts import parse_facts
 from orchestrator.core.hosts.http import parse_http
@@ -75,8 +75,7 @@ def judge_equal(shown: Mapping[str, MemberAnswers], expect: Mapping[str, str], *
         return Verdict(Answer.YES)
     if silent := {host: no_answer(member.last_words) for host, member in shown.items() if not member.hashes}:
         return Verdict(Answer.NO, silent)
-    verdict = judge_hashes({host: it.hashes for host, it in shown.items()})
-    return replace(verdict, details={"cluster_id": clusters.pop(), **verdict.details}) if verdict.details else verdict
+    return judge_hashes({host: member.hashes for host, member in shown.items()}, clusters.pop())
 
 
 def _why_wrong(it: MemberAnswers, cluster_id: str) -> str:

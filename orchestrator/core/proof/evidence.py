@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
 from enum import StrEnum
@@ -21,8 +20,9 @@ from orchestrator.core.hosts.questions import Names, client_values, peer_values
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.cost import MASTERS, NODES, ResourceCount
 from orchestrator.core.model.plan import MasterFacts
+from orchestrator.core.model.proof import Proof
 from orchestrator.core.model.restored import Restored
-from orchestrator.core.text import quoted, whole_number
+from orchestrator.core.text import quoted
 from orchestrator.core.timeouts import HOLDS_S
 from orchestrator.etcd.frozen import Frozen, HashNumber
 from orchestrator.etcd.ids import ClusterIds
@@ -108,19 +108,17 @@ FACTS = {"observe/contents.sh": "hashkv hashkv_now keys_now keys_then status"}
 
 
 def read_member(
-    fact: MasterFacts, printed: str, restored: Restored, ids: ClusterIds, proof: Mapping[str, str]
+    fact: MasterFacts, printed: str, restored: Restored, ids: ClusterIds, proof: Proof | None
 ) -> MemberEvidence:
     """Parse one member's answers.
 
-    ``ids`` are the ids that the plan predicts; ``proof`` has the details of `core.proof`, empty if an earlier
-    attempt proved it.
+    ``ids`` are the ids that the plan predicts; ``proof`` is None if an earlier attempt proved the restore.
     """
     facts = {name: parse_http(text).body for name, text in parse_facts(printed).items()}
     status = _status(facts.get("status", ""))
     then, now = _hash(facts.get("hashkv", "")), _hash(facts.get("hashkv_now", ""))
     newest = then or now
-    shown = proof.get(f"{fact.host} hash_kv", "")
-    hash_kv = whole_number(shown, None)
+    hash_kv = proof.members[fact.host].hash_kv if proof and fact.host in proof.members else None
     if then and then.compacted_revision == restored.compacted_revision:  # otherwise the hashes are not comparable
         hash_kv = then.hash_kv
     return MemberEvidence(

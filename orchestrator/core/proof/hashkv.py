@@ -11,6 +11,7 @@ from collections.abc import Mapping
 from contextlib import suppress
 
 from orchestrator.core.model.outcome import Answer, Verdict
+from orchestrator.core.model.proof import Proof
 from orchestrator.etcd.members import AnswerError, HashKv, parse_hash_kv
 
 
@@ -28,7 +29,7 @@ def read_hashes(*answers: tuple[str, int]) -> tuple[HashKv, ...]:
     return tuple(found)
 
 
-def judge_hashes(hashes: Mapping[str, tuple[HashKv, ...]]) -> Verdict:
+def judge_hashes(hashes: Mapping[str, tuple[HashKv, ...]], cluster_id: str) -> Verdict:
     """Judge whether all members have one hash. Hashes are comparable at one revision, after one compaction."""
     by_host = {host: {(it.revision, it.compacted_revision): it.hash_kv for it in mine} for host, mine in hashes.items()}
     common = set.intersection(*(set(mine) for mine in by_host.values()))
@@ -39,9 +40,4 @@ def judge_hashes(hashes: Mapping[str, tuple[HashKv, ...]]) -> Verdict:
     if len(set(values.values())) > 1:
         reasons = {host: f"its HashKV at revision {revision} is {value}" for host, value in values.items()}
         return Verdict(Answer.NO, reasons)
-    details = {
-        "revision": str(revision),
-        "hash_kv": str(next(iter(values.values()))),
-        "compacted_revision": str(compacted),
-    }
-    return Verdict(Answer.YES, {}, details)
+    return Verdict(Answer.YES, proof=Proof(cluster_id, revision, next(iter(values.values())), compacted))

@@ -15,6 +15,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from orchestrator.core.model.outcome import Answer, Verdict
+from orchestrator.core.model.proof import Proof
 from orchestrator.core.model.restored import Restored
 from orchestrator.core.proof.hashkv import judge_hashes, read_hashes
 from orchestrator.core.proof.last_words import no_answer
@@ -46,10 +47,10 @@ class Shown:
 
 
 def judge_member(host: str, shown: Shown, expected: Restored) -> Verdict:
-    """Judge (a) and (b) for one member. If it is too late for (a), its details have ``late`` and no hash."""
+    """Judge (a) and (b) for one member. If it is too late for (a), the verdict has a ``late_reason`` and no proof."""
 
     def verdict(answer: Answer, reason: str) -> Verdict:
-        return Verdict(answer, {host: reason}, {})
+        return Verdict(answer, {host: reason})
 
     if not shown.hashkv_now:
         return verdict(Answer.NO, no_answer(shown.last_words))
@@ -66,14 +67,15 @@ def judge_member(host: str, shown: Shown, expected: Restored) -> Verdict:
         newest = parse_hash_kv(shown.hashkv_now)
     except AnswerError as error:
         return verdict(Answer.WRONG, str(error))
-    hashkv = newest if newest.revision <= expected.revision else _hash_at(shown, expected)
-    if isinstance(hashkv, str):
-        return Verdict(Answer.YES, {}, {"late": hashkv, "cluster_id": shown.cluster_id})
+    try:
+        hashkv = newest if newest.revision <= expected.revision else _hash_at(shown, expected)
+    except AnswerError as error:
+        return Verdict(Answer.YES, late_reason=str(error))
     return _judge_hash(host, hashkv, expected, shown.cluster_id)
 
 
-def _hash_at(shown: Shown, expected: Restored) -> HashKv | str:
-    """Return the member's hash at the snapshot's revision, or why it cannot be compared.
+def _hash_at(shown: Shown, expected: Restored) -> HashKv:
+    """Return the member's hash at the snapshot's revision. Raises AnswerError if no answer is comparable.
 
     The recorded hash counts if the API servers have compacted since: raft has brought the member every later
     revision.
@@ -91,23 +93,17 @@ def _hash_at(shown: Shown, expected: Restored) -> HashKv | str:
             f"it was compacted at {found.compacted_revision}, the snapshot at {expected.compacted_revision}: "
             "their HashKVs cannot be compared"
         )
-    return why
+    raise AnswerError(why)
 
 
 def _judge_hash(host: str, hashkv: HashKv, expected: Restored, cluster_id: str) -> Verdict:
-    details = {
-        "revision": str(hashkv.revision),
-        "hash_kv": str(hashkv.hash_kv),
-        "compacted_revision": str(hashkv.compacted_revision),
-        "cluster_id": cluster_id,
-    }
     if hashkv.revision < expected.revision:
         reason = f"the member is at revision {hashkv.revision}, the snapshot at {expected.revision}"
-        return Verdict(Answer.WRONG, {host: reason}, details)
+        return Verdict(Answer.WRONG, {host: reason})
     if hashkv.hash_kv != expected.hash_kv:
         reason = f"its HashKV at revision {expected.revision} is {hashkv.hash_kv}, not {expected.hash_kv}"
-        return Verdict(Answer.WRONG, {host: reason}, details)
-    return Verdict(Answer.YES, {}, details)
+        return Verdict(Answer.WRONG, {host: reason})
+    return Verdict(Answer.YES, proof=Proof(cluster_id, hashkv.revision, hashkv.hash_kv, hashkv.compacted_revision))
 
 
 def old_files(files: str, kept: str) -> tuple[str, ...]:
@@ -155,16 +151,17 @@ def judge_together(shown: dict[str, Shown], expected: Restored) -> Verdict:
             host: f"its cluster has other members than the others': {len(it.members)}" for host, it in shown.items()
         }
         return Verdict(Answer.WRONG, apart)
-    late = {host: verdict.details["late"] for host, verdict in verdicts.items() if "late" in verdict.details}
+    late = {host: verdict.late_reason for host, verdict in verdicts.items() if verdict.late_reason}
     if len(late) == len(shown):
         return Verdict(Answer.WRONG, late)
     hashes = {host: _hashes(it, expected) for host, it in shown.items()}
-    equal = judge_hashes(hashes)  # now, too: what each showed after its start does not prove that they still agree
+    cluster_id = clusters.pop()
+    equal = judge_hashes(hashes, cluster_id)  # what each showed after its start does not prove that they still agree
     reasons = equal.reasons | {host: reason for host, it in shown.items() if (reason := _why_not_yet(it))}
-    details = {"cluster_id": clusters.pop(), "revision": str(expected.revision), "hash_kv": str(expected.hash_kv)}
-    for host, verdict in verdicts.items():
-        details |= {f"{host} {name}": value for name, value in (equal.details | verdict.details).items()}
-    return Verdict(Answer.NO if reasons else Answer.YES, reasons, details)
+    if reasons or equal.proof is None:
+        return Verdict(Answer.NO, reasons)
+    members = {host: verdict.proof or equal.proof for host, verdict in verdicts.items()}
+    return Verdict(Answer.YES, proof=Proof(cluster_id, expected.revision, expected.hash_kv, members=members, late=late))
 
 
 def _hashes(it: Shown, expected: Restored) -> tuple[HashKv, ...]:

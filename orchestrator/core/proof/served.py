@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 
 from orchestrator.core.model.plan import Plan
+from orchestrator.core.model.proof import Proof
 from orchestrator.core.proof.api_answers import ApiAnswers, expected_counts
 from orchestrator.core.proof.evidence import Evidence, StaleKind
 from orchestrator.core.text import listed
@@ -62,10 +63,8 @@ _SHOW_READY = ("get", "--raw", "/readyz?verbose")
 _SHOW_LEASES = ("get", "leases", "--all-namespaces")
 
 
-def judge_served(
-    plan: Plan, answers: Sequence[ApiAnswers], proof: Mapping[str, str], evidence: Evidence | None
-) -> Served:
-    """Judge all API servers. ``proof`` has the details of the proof of etcd, ``evidence`` what etcd holds now."""
+def judge_served(plan: Plan, answers: Sequence[ApiAnswers], proof: Proof | None, evidence: Evidence | None) -> Served:
+    """Judge all API servers. ``proof`` is this attempt's proof of etcd, ``evidence`` what etcd holds now."""
     expected = expected_counts(plan)
     served = {name: served_as(name) for name in expected}
     asked = [it for it in answers if it.is_asked]
@@ -106,8 +105,8 @@ def _unchecked(answers: Sequence[ApiAnswers], renewed: set[str]) -> Iterator[str
         yield "watches: no Node renewed its lease"
 
 
-def _without_baseline(plan: Plan, asked: Sequence[ApiAnswers], proof: Mapping[str, str]) -> Iterator[str]:
-    if asked and not plan.restored and not proof.get("revision"):
+def _without_baseline(plan: Plan, asked: Sequence[ApiAnswers], proof: Proof | None) -> Iterator[str]:
+    if asked and not plan.restored and proof is None:
         yield "controllers: an earlier attempt started etcd, so it is unknown which of their renewals are new"
 
 
@@ -136,12 +135,12 @@ def _dead_endpoints(evidence: Evidence | None) -> Iterator[ApiFailure]:
             yield ApiFailure(host="", what=what, remedy=remedy, kubectl=("get", "endpointslices", "kubernetes"))
 
 
-def may_be_transient(plan: Plan, served: Served, proof: Mapping[str, str]) -> bool:
+def may_be_transient(plan: Plan, served: Served, proof: Proof | None) -> bool:
     """Return whether only the comparison with etcd has failed: objects and leases come and go while it is made."""
     return bool(served.failures) and not judge_alive(plan, served.answers, proof)
 
 
-def judge_alive(plan: Plan, answers: Sequence[ApiAnswers], proof: Mapping[str, str]) -> tuple[ApiFailure, ...]:
+def judge_alive(plan: Plan, answers: Sequence[ApiAnswers], proof: Proof | None) -> tuple[ApiFailure, ...]:
     """What waiting may still mend: API servers, watches, Nodes, controllers that are not there yet."""
     return (*judge_servers(plan, answers), *_idle_leaders(plan, [it for it in answers if it.is_asked], proof))
 
@@ -186,9 +185,10 @@ def _stale_watches(asked: Sequence[ApiAnswers], gone: set[str]) -> Iterator[ApiF
             yield ApiFailure(host=it.host, what=what, remedy=_RESTART, kubectl=_SHOW_LEASES)
 
 
-def _idle_leaders(plan: Plan, asked: Sequence[ApiAnswers], proof: Mapping[str, str]) -> Iterator[ApiFailure]:
+def _idle_leaders(plan: Plan, asked: Sequence[ApiAnswers], proof: Proof | None) -> Iterator[ApiFailure]:
     """Controllers whose lease is as old as the restore. One without a lease runs without leader election."""
-    since = plan.restored.revision if plan.restored else int(proof.get("revision") or 0)
+    baseline = plan.restored or proof
+    since = baseline.revision if baseline else 0
     for name in ("kube-controller-manager", "kube-scheduler"):
         found = [revision for it in asked if (revision := it.leaders.get(name)) is not None]
         if found and max(found) <= since:

@@ -90,7 +90,7 @@ def result_json(
         members={fact.host: fact.member for fact in plan.facts},
         left_out=tuple(host.name for host in plan.inventory.left_out),
         expected=_expected(plan),
-        proof=dict(result.proof),
+        proof=result.proof.as_texts() if result.proof else {},
         evidence=evidence,
         api=served,
         old_pods=dict(result.old_pods),

@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.plan import Plan
+from orchestrator.core.model.proof import Proof
 from orchestrator.core.model.restored import Restored
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.proof.old_pods import END_OLD_PODS
@@ -33,8 +32,8 @@ def result_lines(
     if plan.restored:
         lines += _proof_lines(plan, plan.restored, result)
     elif proof := result.proof:
-        lines.append(("members", f"{masters_words(plan)}; cluster id {proof['cluster_id']}"))
-        lines.append(("proof", f"HashKV {proof['hash_kv']} at revision {proof['revision']} on every member"))
+        lines.append(("members", f"{masters_words(plan)}; cluster id {proof.cluster_id}"))
+        lines.append(("proof", f"HashKV {proof.hash_kv} at revision {proof.revision} on every member"))
     lines += served_lines(served) if served else ()
     if plan.phase(PhaseName.WORKERS):
         lines.append(("workers", _workers_words(plan, result)))
@@ -55,28 +54,30 @@ def _same_id(plan: Plan, result: Result) -> str:
     """A warning if the new cluster has the old one's id, because the vendor's aided restore used the old token."""
     before = {fact.cluster_id for fact in plan.facts if fact.cluster_id}
     before |= set() if plan.token else {plan.predicted_ids.cluster}
-    if plan.kind == "rollback" or result.proof.get("cluster_id") not in before:
+    if plan.kind == "rollback" or not result.proof or result.proof.cluster_id not in before:
         return ""
     return "; never start a member on it yourself: it would join the others and corrupt them"
 
 
 def _proof_lines(plan: Plan, restored: Restored, result: Result) -> Lines:
     proof = result.proof
-    hash_kv, revision = proof.get("hash_kv", restored.hash_kv), proof.get("revision", restored.revision)
+    hash_kv, revision = (proof or restored).hash_kv, (proof or restored).revision
     whence = "" if proof else ", as an earlier attempt proved"
-    cluster = f"; cluster id {proof['cluster_id']}" if proof else ""
+    cluster = f"; cluster id {proof.cluster_id}" if proof else ""
     return (
         ("members", masters_words(plan) + cluster),
         ("proof", f"HashKV {hash_kv} at revision {revision} on every member, as in the snapshot{whence}{_late(proof)}"),
     )
 
 
-def _late(proof: Mapping[str, str]) -> str:
+def _late(proof: Proof | None) -> str:
     """Members that were compacted before they could show the snapshot's hash. `core.proof` says why they are proven."""
-    late = [name.removesuffix(" late") for name in proof if name.endswith(" late")]
-    if not late:
+    if not proof or not proof.late:
         return ""
-    return f"; {listed(late)}, started late, by comparison with the others at revision {proof[f'{late[0]} revision']}"
+    late = list(proof.late)
+    return (
+        f"; {listed(late)}, started late, by comparison with the others at revision {proof.members[late[0]].revision}"
+    )
 
 
 def _left_out_words(plan: Plan) -> str:

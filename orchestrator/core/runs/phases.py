@@ -33,8 +33,12 @@ from dataclasses import dataclass
 
 from orchestrator.core.model.hooks import BEGUN
 from orchestrator.core.model.outcome import ActRecord
-from orchestrator.core.model.plan import Phase, Plan
-from orchestrator.core.model.step_name import PhaseName
+from orchestrator.core.model.plan import Phase, Plan, Step
+from orchestrator.core.model.step_name import PhaseName, StepName
+
+GIVE_BACK: str = StepName.CLAIM_GIVE_BACK
+"""The step name under which a claim is given back. A marker of the release phase would tell the next attempt that the
+run is complete."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,6 +77,19 @@ def open_phase(plan: Plan, records: Sequence[ActRecord]) -> int:
         if any(step.name in begun for step in phase.steps):
             last = index
     return last
+
+
+def waits_for_operator(phase: Phase) -> bool:
+    """Return whether the phase waits for the operator, so that any amount of time may pass in it."""
+    return phase.name is PhaseName.VOLUMES and bool(phase.steps)
+
+
+def give_back_steps(plan: Plan, failed: Phase, hosts: Sequence[str]) -> list[Step]:
+    """Return the steps that release these hosts if the claim phase has failed. Other failures keep the claims."""
+    release = plan.phase(PhaseName.RELEASE)
+    if failed.name is not PhaseName.CLAIM or release is None:
+        return []
+    return [step for step in release.steps if step.name == StepName.RELEASE_CLAIM and step.host in hosts]
 
 
 def point_of_no_return(plan: Plan) -> Phase | None:

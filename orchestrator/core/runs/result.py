@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 
 from orchestrator.core.model.outcome import Answer, Ended, Outcome, Verdict
 from orchestrator.core.model.plan import Step
+from orchestrator.core.model.proof import Proof
 from orchestrator.errors import NextStep
 
 
@@ -61,7 +62,7 @@ class Result:
     are older than the restored cluster and watch it with old revisions. ``next_step`` goes on after failed workers.
     ``down`` is what is still down, by host."""
 
-    proof: dict[str, str] = field(default_factory=dict)
+    proof: Proof | None = None
     failed_workers: tuple[str, ...] = ()
     old_pods: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     next_step: NextStep | None = None

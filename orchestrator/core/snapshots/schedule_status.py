@@ -6,6 +6,7 @@ import posixpath
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
+from enum import Enum, auto
 
 from orchestrator.core.hosts.facts import parse_facts
 from orchestrator.core.snapshots.schedules import SCHEDULE_FORMAT
@@ -13,6 +14,22 @@ from orchestrator.core.text import duration, size, whole_number
 from orchestrator.core.timeouts import AHEAD_S
 from orchestrator.etcd.frozen import Frozen
 from orchestrator.formats import check_format
+
+
+class JobOutcome(Enum):
+    """How the newest scheduled backup or verification ended."""
+
+    NEVER_RAN = auto()
+    GOOD = auto()
+    SKIPPED = auto()
+    FAILED = auto()
+
+    @classmethod
+    def parse(cls, text: str) -> JobOutcome:
+        """Parse what a job has recorded: `good`, `failed REASON` or `skipped REASON`. Other text counts as skipped."""
+        if text.startswith("failed"):
+            return cls.FAILED
+        return {"": cls.NEVER_RAN, "good": cls.GOOD}.get(text, cls.SKIPPED)
 
 
 class VerificationStatus(Frozen):
@@ -30,7 +47,7 @@ class VerificationStatus(Frozen):
 
     @property
     def failed(self) -> bool:
-        return self.last.startswith("failed")
+        return JobOutcome.parse(self.last) is JobOutcome.FAILED
 
 
 @dataclass(frozen=True, slots=True)
@@ -101,7 +118,8 @@ def _attempt(host: str, told: str, failed: Iterable[str], prefix: str) -> tuple[
     """When the newest attempt was, and how it ended. ``failed`` are units of systemd."""
     at_s, _, how = told.strip().partition(" ")
     for unit in failed:
-        if unit.startswith(prefix) and not how.startswith("failed"):  # killed, or the disk was too full to write it
+        # The job recorded no failure if it was killed, or if the disk was full.
+        if unit.startswith(prefix) and JobOutcome.parse(how) is not JobOutcome.FAILED:
             how = f"failed; see journalctl -u {unit} on {host}"
     return whole_number(at_s, None), how
 
@@ -138,10 +156,20 @@ class BackupStatus(Frozen):
     verification: VerificationStatus | None
 
     @property
+    def outcome(self) -> JobOutcome:
+        """How the newest attempt at a backup ended."""
+        return JobOutcome.parse(self.last)
+
+    @property
+    def missed_backup(self) -> bool:
+        """Whether the newest attempt made no backup."""
+        return self.outcome in (JobOutcome.SKIPPED, JobOutcome.FAILED)
+
+    @property
     def in_trouble(self) -> bool:
         """Whether the last backup or verification failed, a timer is not running, or a verification is overdue."""
         verified = self.verification is None or not (self.verification.failed or self.verification.overdue)
-        return self.last not in ("", "good") or not self.timer_active or not verified or self.is_ahead
+        return self.missed_backup or not self.timer_active or not verified or self.is_ahead
 
     @property
     def is_ahead(self) -> bool:
@@ -175,7 +203,7 @@ def status_lines(found: Sequence[BackupStatus], silent: Mapping[str, str]) -> tu
         if it.age_s is not None:
             good = f"{it.name}, {duration(it.age_s)} old, {size(it.size_bytes)}, took {duration(it.took_s)}"
         timer = "" if it.timer_active else "; its timer is not running"
-        failed = f"; last attempt: {it.last}" if it.last not in ("", "good") else ""
+        failed = f"; last attempt: {it.last}" if it.missed_backup else ""
         lines.append((it.host, f"{good}{timer}{failed}{_verified(it.verification)}"))
     lines += [(host, f"no answer: {why}") for host, why in silent.items()]
     return tuple(lines) or (("schedule", "none on any master; create one with `orchestrator backup schedule`"),)
@@ -240,7 +268,7 @@ def prometheus(cluster: str, found: Sequence[BackupStatus], is_up: Mapping[str, 
         (
             "last_failed",
             "Whether the last attempt failed.",
-            {it.host: int(it.last.startswith("failed")) for it in found},
+            {it.host: int(it.outcome is JobOutcome.FAILED) for it in found},
         ),
         ("last_verified_timestamp_seconds", "Time of the last good verification.", verified),
         (

@@ -16,7 +16,7 @@ from orchestrator.adapters.message import send
 from orchestrator.app.cluster import Cluster
 from orchestrator.app.notify import ADDRESS, notify
 from orchestrator.distros import KUBLR
-from orchestrator.ports import Reporter
+from orchestrator.ports import Connections, Reporter
 from tests.support.builders import inventory
 
 
@@ -34,7 +34,7 @@ def cluster_with(argv: tuple[str, ...] | None, notes: Notes) -> Cluster:
     declared = inventory()
     policies = declared.policies.model_copy(update={"notify": argv})
     with_program = declared.model_copy(update={"policies": policies})
-    return Cluster(with_program, KUBLR, {}, {}, SystemClock(), cast(Reporter, notes))
+    return Cluster(with_program, KUBLR, {}, Connections(), SystemClock(), cast(Reporter, notes))
 
 
 async def test_the_program_gets_the_report(tmp_path: Path) -> None:

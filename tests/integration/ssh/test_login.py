@@ -24,7 +24,7 @@ from orchestrator.core.scripts import Scripts
 from orchestrator.distros import DISTROS
 from orchestrator.engine.observe import observe, refuse_silent
 from orchestrator.errors import LoginError, UsageError
-from orchestrator.ports import Remote
+from orchestrator.ports import Connections, Remote
 from tests.integration.ssh.conftest import HASTE, TEXTS, host, inventory, use_every_verb
 from tests.integration.ssh.sshd import CONFIG, Sshd, fingerprint, free_port, login_name, make_key
 
@@ -266,7 +266,7 @@ async def test_notice_instead_of_shell_is_reported(server: Sshd) -> None:
     master = host(server)
     async with Fleet(inventory(master), TEXTS, None, patience=HASTE) as fleet:
         opened = await fleet.open([master.name])
-        seen = await observe(inventory(master), opened, DISTROS["kublr"], Scripts(TEXTS), SystemClock())
+        seen = await observe(inventory(master), Connections.of(opened), DISTROS["kublr"], Scripts(TEXTS), SystemClock())
     with pytest.raises(LoginError, match='no shell for this login: Please login as the user "debian"'):
         refuse_silent(seen.silent)
 

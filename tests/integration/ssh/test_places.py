@@ -39,7 +39,7 @@ from orchestrator.core.snapshots.backups import (
 from orchestrator.core.snapshots.locations import IDENTITY, Objects, parse_destination, parse_location, parse_snapshot
 from orchestrator.distros import KUBLR
 from orchestrator.errors import LoginError, OrchestratorError, RefusedError, UnreachableError, UsageError
-from orchestrator.ports import BackupStore
+from orchestrator.ports import BackupStore, Connections
 from tests.integration.ssh.conftest import host, inventory
 from tests.integration.ssh.sshd import Sshd, login_name, make_key
 from tests.integration.ssh.swift import Swift
@@ -193,7 +193,9 @@ async def test_snapshot_on_master_is_read_with_its_facts(home: Path, sshd: Sshd,
     (tmp_path / "with facts.json").write_text(facts_text(facts(CONTENT)))
     async with Fleet(declared, read_templates(), None) as fleet:
         opened = await fleet.open(["master-1"])
-        cluster = Cluster(declared, KUBLR, Scripts(read_templates()), opened, SystemClock(), QuietReporter())
+        cluster = Cluster(
+            declared, KUBLR, Scripts(read_templates()), Connections.of(opened), SystemClock(), QuietReporter()
+        )
         for name, expected in (("with facts.db", facts(CONTENT)), ("without.db", None)):
             async with located(parse_location(f"master-1:{tmp_path}/{name}"), QuietReporter(), cluster) as found:
                 assert found.path.read_bytes() == CONTENT
@@ -215,7 +217,9 @@ async def test_the_newest_backup_in_a_folder_of_a_master_is_found(home: Path, ss
     (folder / "notes.db").write_text("no backup")
     async with Fleet(declared, read_templates(), None) as fleet:
         opened = await fleet.open(["master-1"])
-        cluster = Cluster(declared, KUBLR, Scripts(read_templates()), opened, SystemClock(), QuietReporter())
+        cluster = Cluster(
+            declared, KUBLR, Scripts(read_templates()), Connections.of(opened), SystemClock(), QuietReporter()
+        )
         for wanted in (f"master-1:{folder}/", "latest"):
             assert str(await choose(parse_snapshot(wanted), cluster)) == f"master-1:{folder}/{SECOND}.db"
         found = await backups_at(parse_location(f"master-1:{folder}"), cluster)

@@ -13,6 +13,7 @@ from orchestrator.core.cost.live_keys import FIRST_KEY, page_look, read_page
 from orchestrator.core.hosts.etcd_config import EtcdConfig
 from orchestrator.core.hosts.view import MasterView
 from orchestrator.core.model.plan import MasterFacts
+from orchestrator.core.model.proof import Proof
 from orchestrator.core.model.restored import restored_from
 from orchestrator.core.proof.evidence import Census, MemberEvidence, holds_look, read_member
 from orchestrator.etcd.ids import predict_ids
@@ -55,9 +56,7 @@ def view_of(member: Member) -> tuple[MasterView, EtcdConfig]:
     return altered(view, config=etcd), etcd
 
 
-def held(
-    host: FakeHost, member: Member, snapshot: SnapshotFacts, proof: dict[str, str] | None = None
-) -> MemberEvidence:
+def held(host: FakeHost, member: Member, snapshot: SnapshotFacts, proof: Proof | None = None) -> MemberEvidence:
     look = holds_look(view_of(member)[1], snapshot.revision)
     fact = MasterFacts(
         host="master-1",
@@ -71,7 +70,7 @@ def held(
         units_sha256="",
     )
     ids = predict_ids({"etcd0": (member.peer_url,)}, fact.token)
-    return read_member(fact, host.look(look.file, **look.values).stdout, restored_from(snapshot), ids, proof or {})
+    return read_member(fact, host.look(look.file, **look.values).stdout, restored_from(snapshot), ids, proof)
 
 
 def test_member_reports_content_at_revision_and_now(host: FakeHost, member: Member, snapshot: SnapshotFacts) -> None:
@@ -88,7 +87,7 @@ def test_member_reports_content_at_revision_and_now(host: FakeHost, member: Memb
 def test_hash_comes_from_proof_after_compaction(host: FakeHost, member: Member, snapshot: SnapshotFacts) -> None:
     snapshots.put(member, "/registry/pods/new/1", b"x")
     snapshots.compact(member, snapshot.revision + 1)
-    found = held(host, member, snapshot, {"master-1 hash_kv": "42"})
+    found = held(host, member, snapshot, Proof("1", 1, 7, members={"master-1": Proof("1", 1, 42)}))
     assert (found.hash_kv, found.keys_then, found.compacted_revision) == (42, None, snapshot.revision + 1)
     assert found.keys_now == snapshot.live_keys + 1
     assert held(host, member, snapshot).hash_kv is None

@@ -14,7 +14,7 @@ from orchestrator.core.model.outcome import ANSWER_BYTES_MAX, Command, Failure, 
 from orchestrator.core.model.plan import Plan
 from orchestrator.distros import KUBLR
 from orchestrator.etcd.frozen import canonical_json
-from orchestrator.ports import Remote, Reporter
+from orchestrator.ports import Connections, Remote, Reporter
 from tests.support.builders import RUN, inventory, scripts
 from tests.support.facts_text import facts_text
 from tests.unit.distros.recordings import recorded
@@ -52,7 +52,7 @@ def known(*, made: Plan, changed: dict[str, str] | None) -> Known:
         inventory=inventory().leave_out(["master-2"]),
         distro=KUBLR,
         scripts=scripts(),
-        opened=opened,
+        opened=Connections.of(opened),
         clock=SystemClock(),
         reporter=cast(Reporter, None),
     )

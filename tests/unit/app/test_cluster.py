@@ -13,7 +13,7 @@ from tests.support.builders import inventory
 
 async def test_nobody_waits_for_the_login_to_a_late_master() -> None:
     async with open_cluster(inventory(1, 0), QuietReporter(), late=["master-1"]) as cluster:
-        answer = cluster.opened["master-1"]
+        answer = cluster.opened.failures["master-1"]
         assert isinstance(answer, Output) and "not asked" in answer.detail
         cluster.refuse_silent_masters()
 

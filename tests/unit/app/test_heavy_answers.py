@@ -18,7 +18,7 @@ from orchestrator.core.model.outcome import Command, Failure, Output
 from orchestrator.distros import DISTROS
 from orchestrator.engine.host_file import read_text
 from orchestrator.etcd.frozen import canonical_json
-from orchestrator.ports import HostError, Remote, Reporter
+from orchestrator.ports import Connections, HostError, Remote, Reporter
 from tests.support import builders
 from tests.support.facts_text import facts_text
 
@@ -48,7 +48,7 @@ def cluster_with(files: dict[str, bytes]) -> Cluster:
         inventory=builders.inventory(),
         distro=DISTROS["kublr"],
         scripts=builders.scripts(),
-        opened={name: cast(Remote, Master(file)) for name, file in files.items()},
+        opened=Connections({name: cast(Remote, Master(file)) for name, file in files.items()}),
         clock=SystemClock(),
         reporter=cast(Reporter, None),
     )

@@ -13,7 +13,7 @@ from orchestrator.app.cluster import Cluster
 from orchestrator.app.past import find_with_plan
 from orchestrator.core.model.outcome import Output
 from orchestrator.distros import KUBLR
-from orchestrator.ports import Remote, Reporter
+from orchestrator.ports import Connections, Remote, Reporter
 from tests.support.builders import RUN, inventory, plan, scripts
 from tests.unit.app.recorded_hosts import Recorded
 
@@ -30,11 +30,11 @@ def test_workers_are_asked_once_their_phase_may_have_begun(step: str, opened: bo
         return {name: cast(Remote, Recorded(made, {"acts": acts})) for name in names}
 
     async def work() -> Cluster:
-        masters = await log_in([host.name for host in inventory().masters])
+        masters = Connections.of(await log_in([host.name for host in inventory().masters]))
         cluster = Cluster(inventory(), KUBLR, scripts(), masters, SystemClock(), cast(Reporter, None), log_in=log_in)
         found = await find_with_plan(cluster, RUN)
-        assert found and found[0].records.keys() == cluster.opened.keys()
+        assert found and found[0].records.keys() == cluster.opened.hosts
         return cluster
 
-    names = asyncio.run(work()).opened
+    names = asyncio.run(work()).opened.hosts
     assert ("worker-1" in names, "worker-2" in names) == (opened, opened)

@@ -16,7 +16,7 @@ from orchestrator.core.model.outcome import Command, Output
 from orchestrator.core.model.plan import Plan, Push, StrategyName
 from orchestrator.distros import KUBLR
 from orchestrator.errors import UsageError
-from orchestrator.ports import Remote, Reporter
+from orchestrator.ports import Connections, Remote, Reporter
 from tests.support import builders
 
 
@@ -44,7 +44,7 @@ def resumed(plan: Plan, masters: dict[str, Master]) -> Sources:
         inventory=plan.inventory,
         distro=KUBLR,
         scripts=builders.scripts(),
-        opened={name: cast(Remote, master) for name, master in masters.items()},
+        opened=Connections({name: cast(Remote, master) for name, master in masters.items()}),
         clock=SystemClock(),
         reporter=cast(Reporter, None),
     )

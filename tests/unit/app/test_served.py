@@ -14,7 +14,7 @@ from orchestrator.app.served import ask_api_servers
 from orchestrator.core.model.outcome import Command, Failure, Output
 from orchestrator.core.proof.api_answers import ApiAnswers
 from orchestrator.distros import KUBLR
-from orchestrator.ports import Remote
+from orchestrator.ports import Connections, Remote
 from tests.support.builders import inventory, plan, scripts
 from tests.support.facts_text import facts_text
 
@@ -74,11 +74,11 @@ class Fakes:
             inventory=inventory(),
             distro=KUBLR,
             scripts=scripts(),
-            opened=opened,
+            opened=Connections.of(opened),
             clock=cast(SystemClock, self.clock),
             reporter=QuietReporter(),
         )
-        return asyncio.run(ask_api_servers(cluster, plan(), {}, wait_s))
+        return asyncio.run(ask_api_servers(cluster, plan(), None, wait_s))
 
 
 def test_a_node_that_is_not_ready_yet_is_waited_for() -> None:

@@ -22,7 +22,7 @@ from orchestrator.core.snapshots.backups import describe_backup
 from orchestrator.core.snapshots.salvage import salvage_lines
 from orchestrator.distros import KUBLR
 from orchestrator.errors import OrchestratorError, UnreachableError
-from orchestrator.ports import Remote
+from orchestrator.ports import Connections, Remote
 from tests.support import builders
 from tests.support.facts_text import facts_text
 from tests.unit.distros.recordings import recorded
@@ -44,7 +44,9 @@ def cluster() -> Cluster:
         "master-2": cast(Remote, Master(fails=True)),
         "master-3": Output(None, failure=Failure.LOGIN, detail="login refused"),
     }
-    return Cluster(builders.inventory(), KUBLR, builders.scripts(), opened, SystemClock(), QuietReporter())
+    return Cluster(
+        builders.inventory(), KUBLR, builders.scripts(), Connections.of(opened), SystemClock(), QuietReporter()
+    )
 
 
 async def test_salvage_goes_on_with_the_others(tmp_path: Path) -> None:
@@ -65,7 +67,9 @@ async def test_no_schedule_is_planned_without_the_present_one() -> None:
                 return Output(None, failure=Failure.TIMEOUT, detail="no answer in time")
             return Output(0, facts_text(recorded("master")).encode())
 
-    alone = replace(cluster(), inventory=builders.inventory(1, 0), opened={"master-1": cast(Remote, NoTimers())})
+    alone = replace(
+        cluster(), inventory=builders.inventory(1, 0), opened=Connections({"master-1": cast(Remote, NoTimers())})
+    )
     with pytest.raises(UnreachableError, match=r"(?s)cannot read the schedule.*master-1: no answer in time"):
         await plan_schedule(alone, None, Path("prod-1.yml"))
 

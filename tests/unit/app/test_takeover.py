@@ -13,7 +13,7 @@ from orchestrator.app.history import Known, find_run
 from orchestrator.app.takeover import await_silence
 from orchestrator.distros import KUBLR
 from orchestrator.errors import LockedError
-from orchestrator.ports import Remote
+from orchestrator.ports import Connections, Remote
 from tests.support.builders import RUN, inventory, plan, scripts
 from tests.unit.app.recorded_hosts import Recorded
 
@@ -33,6 +33,8 @@ async def test_silence_that_does_not_grow_is_not_waited_for(silent_s: str) -> No
         f'{{"run":"{RUN}","attempt":"1-a1b2c3","laptop":"other","taken_at_utc":"2026-11-22T03:10:07Z"}}',
     )
     host = cast(Remote, Recorded(made, {"claim": claim, "silent_s": silent_s}))
-    cluster = Cluster(inventory(), KUBLR, scripts(), dict.fromkeys(made.masters, host), FewSleeps(), QuietReporter())
+    cluster = Cluster(
+        inventory(), KUBLR, scripts(), Connections(dict.fromkeys(made.masters, host)), FewSleeps(), QuietReporter()
+    )
     with pytest.raises(LockedError, match="is in progress on other"):
         await await_silence(cluster, Known(cluster, await find_run(cluster, RUN), made))

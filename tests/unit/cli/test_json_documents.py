@@ -19,6 +19,7 @@ from orchestrator.core.inventory.login import Login
 from orchestrator.core.model.cost import Changes, ResourceCost
 from orchestrator.core.model.finding import block
 from orchestrator.core.model.outcome import ActRecord, ActState
+from orchestrator.core.model.proof import Proof
 from orchestrator.core.objects.recovery import Fate, Item, Outcome, Recovery
 from orchestrator.core.proof.served import Served
 from orchestrator.core.report.fleet import ClusterResult, FleetDocument
@@ -142,7 +143,7 @@ SAMPLES: dict[str, BaseModel] = {
     "recovery": recovery_json("a.db", "prod-1", RECOVERY, Outcome({})),
     "rehearsal": rehearsal_json("a.db", Rehearsal(FACTS.snapshot, ANSWER, "3.5.21", 1.04, 2.0, API)),
     "report": report_of(PLAN),
-    "result": result_json(PLAN, Result(proof={"hash_kv": "7"}), 251.0, evidence(), Served()),
+    "result": result_json(PLAN, Result(proof=Proof("1", 48213, 7)), 251.0, evidence(), Served()),
     "runs": runs_json("prod-1", RunHistory((PastRun(PLAN, can=("rollback",)),), {"r0": "why"}), ("master-2",)),
     "salvage": salvage_json(
         "a.db", FACTS, (Candidate("master-1", "0.wal", LogEnd(term=2, index=7)),), {}, {"master-2": "timed out"}

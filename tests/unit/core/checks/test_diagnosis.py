@@ -10,7 +10,7 @@ from orchestrator.core.checks.health import compare_hashes, why_not_compared
 from orchestrator.core.checks.member import check_join
 from orchestrator.core.hosts.trust import Certificate, Trust
 from orchestrator.errors import ours
-from orchestrator.etcd.members import HashKv
+from orchestrator.etcd.members import AnswerError, HashKv
 from tests.support.builders import altered, inventory, masters
 
 
@@ -57,8 +57,8 @@ def test_odd_member_is_named(views):
 
 
 def test_no_member_is_blamed_without_a_majority():
-    assert "no majority" in diagnosis(masters(quorum=True), *compared(1, 2, "no answer"))[0]
-    assert [finding.checked for finding in compared(1, 1, "no answer")] == [False]
+    assert "no majority" in diagnosis(masters(quorum=True), *compared(1, 2, AnswerError("no answer")))[0]
+    assert [finding.checked for finding in compared(1, 1, AnswerError("no answer"))] == [False]
 
 
 def test_large_databases_are_compared_only_on_request():

@@ -10,6 +10,7 @@ from orchestrator.core.hosts.view import MasterView
 from orchestrator.core.inventory.declared import Volumes
 from orchestrator.core.inventory.inventory import Inventory, Role
 from orchestrator.core.model.plan import Pause, Plan
+from orchestrator.core.model.proof import Proof
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.plans.leave_out import leave_out, refuse_minority
 from orchestrator.core.report.result import result_lines
@@ -189,7 +190,7 @@ def test_the_operators_answer_is_kept_elsewhere() -> None:
 
 @pytest.mark.parametrize("made", [without_lost(), leave_out(plan(), [LOST])], ids=["planned", "derived"])
 def test_the_report_says_what_must_never_be_started(made: Plan) -> None:
-    result = Result(proof={"cluster_id": "cdf818194e3a8c32", "revision": "48213", "hash_kv": "2893040912"})
+    result = Result(proof=Proof("cdf818194e3a8c32", 48213, 2893040912))
     lines = dict(result_lines(made, result, 60.0, "prod-1.yml"))
     assert lines["members"].startswith("master-1 (etcd0), master-3 (etcd2), without master-2")
     assert "never start it on its old disk" in lines["left out"]

@@ -485,7 +485,12 @@ def test_members_that_agree_at_a_round_revision() -> None:
     shown = {"a": answers_of(hash_kv(2013, 1), hash_kv(2000)), "b": answers_of(hash_kv(2014, 2), hash_kv(2000))}
     verdict = judge_equal(shown, {"cluster_id": "cdf8"})
     assert verdict.answer is Answer.YES
-    assert verdict.details == {"cluster_id": "cdf8", "revision": "2000", "hash_kv": "42", "compacted_revision": "7"}
+    assert verdict.proof and verdict.proof.as_texts() == {
+        "cluster_id": "cdf8",
+        "revision": "2000",
+        "hash_kv": "42",
+        "compacted_revision": "7",
+    }
 
 
 @pytest.mark.parametrize(

@@ -5,6 +5,7 @@ from __future__ import annotations
 from orchestrator.adapters.screen.run_tables import print_result
 from orchestrator.app.served import old_pods_error
 from orchestrator.core.model.plan import Plan
+from orchestrator.core.model.proof import Proof
 from orchestrator.core.proof.old_pods import Ages, find_old_pods, looks_at_pods, read_ages
 from orchestrator.core.report.json_output import result_json
 from orchestrator.core.runs.result import Result
@@ -13,7 +14,7 @@ from tests.support import builders
 from tests.support.facts_text import facts_text
 from tests.support.screens import Printed
 
-PROOF = {"cluster_id": "1", "revision": "48213", "hash_kv": "2"}
+PROOF = Proof("1", 48213, 2)
 
 
 def test_pods_that_are_older_than_the_first_restored_master_are_found() -> None:

@@ -42,13 +42,13 @@ def judged(**change: Any) -> tuple[Answer, str]:
 def is_late(**change: Any) -> bool:
     """Return whether the member alone is neither proven nor refuted."""
     verdict = judge_member("master-1", replace(RESTORED, **change), EXPECTED)
-    return verdict.answer is Answer.YES and "late" in verdict.details and "hash_kv" not in verdict.details
+    return verdict.answer is Answer.YES and bool(verdict.late_reason) and verdict.proof is None
 
 
 def test_restored_member_is_proven() -> None:
     verdict = judge_member("master-1", RESTORED, EXPECTED)
     assert (verdict.answer, verdict.reasons) == (Answer.YES, {})
-    assert verdict.details == {
+    assert verdict.proof and verdict.proof.as_texts() == {
         "revision": "48213",
         "hash_kv": "2893040912",
         "compacted_revision": "41000",
@@ -167,9 +167,11 @@ def together(**changed: Shown) -> dict[str, Shown]:
 def test_all_members_agree() -> None:
     verdict = judge_together(together(), EXPECTED)
     assert (verdict.answer, verdict.reasons) == (Answer.YES, {})
-    assert verdict.details["cluster_id"] == "cdf818194e3a8c32"
-    assert verdict.details["hash_kv"] == "2893040912"
-    assert verdict.details["master-3 revision"] == "48213"
+    assert verdict.proof
+    texts = verdict.proof.as_texts()
+    assert texts["cluster_id"] == "cdf818194e3a8c32"
+    assert texts["hash_kv"] == "2893040912"
+    assert texts["master-3 revision"] == "48213"
 
 
 def test_one_unrestored_member_is_wrong() -> None:
@@ -241,9 +243,16 @@ def test_late_member_equal_to_proven_one_is_proven() -> None:
     late = replace(COMPACTED, hashkv_now=later, hashkv_round=hashkv(50023, hash_kv=6, compacted=49000))
     verdict = judge_together({"a": WITNESSED, "b": late, "c": late}, EXPECTED)
     assert (verdict.answer, verdict.reasons) == (Answer.YES, {})
-    assert verdict.details["a revision"] == "48213"
-    assert (verdict.details["b revision"], verdict.details["b hash_kv"]) == ("50000", "6")
-    assert verdict.details["b late"].startswith("its HashKV at revision 48213 is no longer available")
+    assert verdict.proof
+    texts = verdict.proof.as_texts()
+    assert texts["a revision"] == "48213"
+    assert (texts["b revision"], texts["b hash_kv"]) == ("50000", "6")
+    assert list(texts)[:12] == [
+        *("cluster_id", "revision", "hash_kv"),
+        *("a revision", "a hash_kv", "a compacted_revision", "a cluster_id"),
+        *("b revision", "b hash_kv", "b compacted_revision", "b late", "b cluster_id"),
+    ]
+    assert texts["b late"].startswith("its HashKV at revision 48213 is no longer available")
 
 
 def test_different_late_member_is_not_proven() -> None:

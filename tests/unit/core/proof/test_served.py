@@ -11,6 +11,7 @@ from orchestrator.adapters.screen.run_tables import print_result
 from orchestrator.app.served import api_error
 from orchestrator.core.model.cost import Cost, ResourceCount
 from orchestrator.core.model.plan import Plan
+from orchestrator.core.model.proof import Proof
 from orchestrator.core.plans.leave_out import leave_out
 from orchestrator.core.proof.api_answers import SELF_WRITTEN, ApiAnswers, api_looks, read_api
 from orchestrator.core.proof.evidence import Evidence, ResourceEvidence, Stale, StaleKind
@@ -28,7 +29,7 @@ NODES = dict.fromkeys((*HOSTS, "worker-1", "worker-2"), "Ready")
 COUNTS = {"configmaps": 60, "deployments": 3, "widgets.example.com": 2, "pods": 40, "masterleases": 3, "odd": 1}
 LEADERS: dict[str, int | None] = {"kube-controller-manager": R + 50, "kube-scheduler": R + 51}
 NO_NODES = '{"columnDefinitions": [{"name": "Name"}, {"name": "Status"}], "rows": []}\n200'
-PROOF = {"revision": str(R), "cluster_id": "1", "hash_kv": "2"}
+PROOF = Proof("1", R, 2)
 
 
 def plan() -> Plan:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from orchestrator.core.model.plan import Plan
+from orchestrator.core.model.proof import Proof
 from orchestrator.core.report.run_report import End, Report, make_report
 from orchestrator.core.runs.result import Result
 from orchestrator.core.runs.timeline import Event
@@ -12,7 +13,7 @@ from tests.support import builders
 BEGAN_S = 1795317000
 
 
-PROOF = {"cluster_id": "8d5f1b0c2a3e4f60", "revision": "48213", "hash_kv": "2893040912"}
+PROOF = Proof("8d5f1b0c2a3e4f60", 48213, 2893040912)
 
 
 def history(plan: Plan, *, reason: str = "") -> list[Event]:

@@ -9,13 +9,14 @@ from typing import Any
 from orchestrator.core.hosts.view import Claim
 from orchestrator.core.model.outcome import ActRecord, ActState
 from orchestrator.core.model.plan import Plan
+from orchestrator.core.model.proof import Proof
 from orchestrator.core.report.outlook import Outlook, outlook
 from orchestrator.core.runs.result import Result
 from orchestrator.core.runs.status import State, phase_states
 from orchestrator.core.runs.timeline import Outage
 from tests.support import builders
 
-PROOF = {"cluster_id": "8d5f1b0c2a3e4f60", "revision": "48213", "hash_kv": "2893040912"}
+PROOF = Proof("8d5f1b0c2a3e4f60", 48213, 2893040912)
 
 
 def good_result(**changed: Any) -> Result:

@@ -19,7 +19,7 @@ from orchestrator.core.runs.status import State
 from orchestrator.core.runs.timeline import Outage
 from tests.support import builders
 from tests.support.screens import Printed
-from tests.unit.core.report.sample_run import PROOF, Hosts, claim, good_result, in_stop, outlook_of
+from tests.unit.core.report.sample_run import Hosts, claim, good_result, in_stop, outlook_of
 
 # --- The end ------------------------------------------------------------------------------------------
 
@@ -59,7 +59,7 @@ def test_result_json() -> None:
     assert (document["format"], document["kind"]) == (1, "result")
     assert document["outage_s"] == pytest.approx(50.0)
     assert document["members"] == {"master-1": "etcd0", "master-2": "etcd1", "master-3": "etcd2"}
-    assert document["proof"] == PROOF
+    assert document["proof"] == {"cluster_id": "8d5f1b0c2a3e4f60", "revision": "48213", "hash_kv": "2893040912"}
     assert (document["expected"]["revision"], document["expected"]["hash_kv"]) == (48213, "2893040912")
     assert document["expected"]["member_ids"].keys() == {"etcd0", "etcd1", "etcd2"}
     assert document["evidence"] is None

@@ -1,0 +1,36 @@
+"""The values that a successful proof of etcd has established."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+
+
+@dataclass(frozen=True, slots=True)
+class Proof:
+    """The HashKV that one member, or every member, of a cluster has at one revision.
+
+    The proof of a whole restore has the snapshot's revision and hash, no ``compacted_revision``, and each member's own
+    proof in ``members``. ``late`` lists the hosts that were proven by comparison with the other members, each with the
+    reason why its hash at the snapshot's revision was not available.
+    """
+
+    cluster_id: str
+    revision: int
+    hash_kv: int
+    compacted_revision: int | None = None
+    members: Mapping[str, Proof] = field(default_factory=dict)
+    late: Mapping[str, str] = field(default_factory=dict)
+
+    def as_texts(self) -> dict[str, str]:
+        """Convert to the flat form of the journal and the JSON output, where a member's keys are `HOST NAME`."""
+        texts = {"cluster_id": self.cluster_id, **self._hash_texts()}
+        for host, member in self.members.items():
+            late = {"late": self.late[host]} if host in self.late else {}
+            values = {**member._hash_texts(), **late, "cluster_id": member.cluster_id}
+            texts |= {f"{host} {name}": value for name, value in values.items()}
+        return texts
+
+    def _hash_texts(self) -> dict[str, str]:
+        numbers = {"revision": self.revision, "hash_kv": self.hash_kv, "compacted_revision": self.compacted_revision}
+        return {name: str(number) for name, number in numbers.items() if number is not None}

@@ -1,0 +1,43 @@
+"""Records the timing of the outage and the proof of etcd while the coordinator runs the phases."""
+
+from __future__ import annotations
+
+from orchestrator.core.model.outcome import Verdict
+from orchestrator.core.model.plan import Phase
+from orchestrator.core.model.step_name import PhaseName
+from orchestrator.core.runs.phases import waits_for_operator
+from orchestrator.core.runs.result import Result
+from orchestrator.ports import Clock
+
+
+class ResultRecorder:
+    """An observer of one attempt's phases, which writes to the attempt's result."""
+
+    def __init__(self, result: Result, clock: Clock) -> None:
+        self._result, self._clock = result, clock
+        self._was_up = False
+
+    def attempt_started(self) -> None:
+        """Remember whether an earlier attempt has ended the outage; a late master does not prolong that outage."""
+        self._was_up = self._result.up_at_s is not None
+
+    def caught_up(self) -> None:
+        """Forget when etcd stopped on late masters: on the other masters, etcd stopped in an earlier attempt."""
+        self._result.etcd_down_at_s = None
+
+    def steps_ended(self, phase: Phase, began_s: float) -> None:
+        """Exclude the time spent waiting for the operator from the outage."""
+        if waits_for_operator(phase):
+            self._result.paused_s += self._clock.monotonic() - began_s
+
+    def barrier_opened(self, phase: Phase, verdict: Verdict, at_s: float) -> None:
+        """Record the start of etcd's outage, or its end together with the proof."""
+        if phase.name is PhaseName.STOP:
+            self._result.etcd_down_at_s = at_s
+        if phase.name is PhaseName.START:
+            self._result.proof, self._result.etcd_up_at_s = verdict.proof, at_s
+
+    def phase_ended(self, phase: Phase) -> None:
+        """Record the end of the outage: when etcd is proven, and again when the API servers are ready."""
+        if phase.name in (PhaseName.START, PhaseName.API) and not self._was_up:
+            self._result.up_at_s = self._clock.monotonic()
