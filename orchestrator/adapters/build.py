@@ -12,9 +12,10 @@ from orchestrator.adapters.templates import read_templates
 
 @cache
 def build_id() -> str:
-    """Return a digest of the source and the templates. It is the same for a checkout, its wheel and its pex."""
+    """Return a digest of the source, schema table and templates, the same for a checkout, its wheel and its pex."""
     package = Path(orchestrator.__file__).parent
-    files = {path.relative_to(package).as_posix(): path.read_bytes() for path in package.rglob("*.py")}
+    paths = (*package.rglob("*.py"), *package.rglob("kubernetes_schema.json"))
+    files = {path.relative_to(package).as_posix(): path.read_bytes() for path in paths}
     files |= {name: text.encode() for name, text in read_templates().items()}
     digest = hashlib.sha256()
     for name, content in sorted(files.items()):

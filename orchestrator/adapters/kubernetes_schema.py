@@ -2,16 +2,15 @@
 
 from __future__ import annotations
 
-import gzip
 import json
 from pathlib import Path
 
 from orchestrator.etcd.schema import Schema
 
-TABLE = Path(__file__).with_name("kubernetes_schema.json.gz")
+TABLE = Path(__file__).with_name("kubernetes_schema.json")
 
 
 def read_schema() -> Schema:
     """Read the table that is part of the program."""
-    table = json.loads(gzip.decompress(TABLE.read_bytes()))
+    table = json.loads(TABLE.read_bytes())
     return Schema(table["kinds"], table["structs"])

@@ -7,7 +7,6 @@ a snapshot may hold objects that its own release no longer serves.
 from __future__ import annotations
 
 import contextlib
-import gzip
 import json
 import subprocess
 import sys
@@ -56,11 +55,15 @@ def main() -> None:
         kinds |= named
     used = reachable(structs, kinds)
     table = {"kinds": kinds, "structs": {name: [structs[name][it] for it in sorted(structs[name])] for name in used}}
-    text = json.dumps(table, sort_keys=True, separators=(",", ":")).encode()
-    TABLE.write_bytes(gzip.compress(text, mtime=0))
+    TABLE.write_bytes(format_table(table))
     print(f"{TABLE}: {len(kinds)} kinds, {len(used)} structs, {TABLE.stat().st_size} bytes")
     wrong = list(differing(download("api", RELEASES[-1]) / "testdata" / "HEAD"))
     sys.exit("\n".join(("read in another way than Kubernetes does:", *wrong)) if wrong else 0)
+
+
+def format_table(table: object) -> bytes:
+    """Return the table as JSON with sorted keys and one kind or field per line, so that a diff shows each change."""
+    return f"{json.dumps(table, sort_keys=True, indent=1)}\n".encode()
 
 
 def differing(examples: Path) -> Iterator[str]:

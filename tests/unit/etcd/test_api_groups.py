@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import gzip
 import json
 
 from orchestrator.adapters.kubernetes_schema import TABLE
 from orchestrator.etcd.api_groups import served_as
+from tools.schema.__main__ import format_table
 
 NEVER_STORED = {
     "": "bindings componentstatuses ephemeralcontainers podstatusresults rangeallocations",
@@ -36,9 +36,13 @@ def plural(kind: str) -> str:
     return f"{name[:-1]}ies" if name.endswith("y") and name[-2] not in "aeiou" else f"{name}s"
 
 
+def test_the_committed_table_has_the_format_that_the_generator_writes() -> None:
+    assert TABLE.read_bytes() == format_table(json.loads(TABLE.read_bytes()))
+
+
 def test_every_kind_that_is_stored_is_served_somewhere() -> None:
     """The table of kinds comes from Kubernetes' own modules: what a new version adds fails here."""
-    kinds = json.loads(gzip.decompress(TABLE.read_bytes()))["kinds"]
+    kinds = json.loads(TABLE.read_bytes())["kinds"]
     named = {(api.rpartition("/")[0], plural(kind)) for api, kind in (name.split() for name in kinds)}
     stored = {(group, name) for group, name in named if name not in NEVER_STORED.get(group, "").split()}
     assert len(stored) > 70
