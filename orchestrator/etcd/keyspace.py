@@ -27,7 +27,7 @@ NEVER = -1  # the compacted revision of a store that was never compacted
 REVISION_BYTES = 17
 _TOMBSTONE_BYTES = 18
 _SIZES = (REVISION_BYTES, _TOMBSTONE_BYTES)
-_USER_KEY, _KEY_TAG = 1, 1 << 3 | wire.LENGTH_DELIMITED
+_USER_KEY, KEY_TAG = 1, 1 << 3 | wire.LENGTH_DELIMITED
 _SHORT_BYTES = 2 + 127  # a user key whose length takes one byte, with its tag: nearly all are so short
 _HEAD_BYTES = _TOMBSTONE_BYTES + _SHORT_BYTES
 _TOMBSTONE, _KEPT = 1, 2
@@ -72,10 +72,15 @@ def main_revision(entry_key: bytes | memoryview) -> int:
 def user_key(value: memoryview) -> bytes:
     """Return field 1 of an mvccpb.KeyValue; b"" for the empty value that a revision bump leaves. Raises
     ``CorruptError``."""
-    if len(value) > 2 and value[0] == _KEY_TAG and _SHORT_BYTES >= (end := value[1] + 2) <= len(value):
+    if len(value) > 2 and value[0] == KEY_TAG and _SHORT_BYTES >= (end := value[1] + 2) <= len(value):
         return value[2:end].tobytes()  # ten times faster than `wire`
+    return read_field(value, _USER_KEY)
+
+
+def read_field(pair: memoryview, number: int) -> bytes:
+    """Return a field of an mvccpb.KeyValue, read with the general decoder. Raises ``CorruptError``."""
     try:
-        return bytes(wire.nested(value, _USER_KEY))
+        return bytes(wire.nested(pair, number))
     except wire.WireError as error:
         raise CorruptError(f"bucket 'key': a value is not an mvccpb.KeyValue: {error}") from error
 
@@ -108,7 +113,7 @@ def survey(database: Database, up_to: int | None = None, report: ReportBytes | N
                 raise _misfit(page, revision, previous)
             if revision >= limit:
                 break
-            if value_bytes > 2 and head[size] == _KEY_TAG and 128 > (length := head[size + 1]) <= value_bytes - 2:
+            if value_bytes > 2 and head[size] == KEY_TAG and 128 > (length := head[size + 1]) <= value_bytes - 2:
                 key = head[size + 2 : size + 2 + length]
             else:
                 key = user_key(view[start + size : end])

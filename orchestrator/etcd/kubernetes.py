@@ -6,10 +6,11 @@ api/core/v1 (Node, NodeStatus, NodeCondition, NodeAddress). A field's number nev
 """
 
 from dataclasses import dataclass
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, datetime
 
 from orchestrator.etcd import wire
 from orchestrator.etcd.objects import (
+    KIND,
     METADATA,
     NAME,
     PREFIX,
@@ -19,6 +20,7 @@ from orchestrator.etcd.objects import (
     ObjectError,
     Part,
     names,
+    open_envelope,
     open_object,
     part,
     parts,
@@ -33,8 +35,6 @@ _CONTROL_PLANE = ("node-role.kubernetes.io/control-plane", "node-role.kubernetes
 _CLUSTER_API = ("cluster.x-k8s.io/cluster-namespace", "cluster.x-k8s.io/cluster-name")
 """Annotations that Cluster API's Machine controller puts on a Node."""
 _ANNOTATIONS, _KEY, _VALUE = Field(12, "annotations"), Field(1, "key"), Field(2, "value")
-_EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
-_TYPE_META, _API_VERSION, _KIND = Field(1, ""), Field(1, "apiVersion"), Field(2, "kind")  # of runtime.Unknown
 _LABELS, _HOLDER, _RENEW_TIME = Field(11, "labels"), Field(1, "holderIdentity"), Field(4, "renewTime")
 _CONDITIONS, _ADDRESSES = Field(4, "conditions"), Field(5, "addresses")  # each has a type and a value
 _TYPE, _CONDITION, _ADDRESS = Field(1, "type"), Field(2, "status"), Field(2, "address")
@@ -97,12 +97,13 @@ def _annotation(whole: Part, key: str) -> str:
 
 def _open(value: bytes, api_version: str, kind: str) -> Part:
     """Return the object, if it is of that kind."""
-    found = open_object(value)
-    if isinstance(found, dict):
-        wanted, got = kind, text(found, _KIND) or "another value"
+    found: Part
+    if value.startswith(PREFIX):
+        wanted = f"{api_version} {kind}"
+        got, found = open_envelope(value)
     else:
-        type_meta = part(memoryview(value)[len(PREFIX) :], _TYPE_META)
-        wanted, got = f"{api_version} {kind}", f"{text(type_meta, _API_VERSION)} {text(type_meta, _KIND)}"
+        found = open_object(value)
+        wanted, got = kind, text(found, KIND) or "another value"
     if got != wanted:
         raise ObjectError(f"expected {wanted}, got {got}")
     return found
@@ -118,12 +119,11 @@ def _micro_time(message: Part) -> datetime | None:
     if not message or not isinstance(message, memoryview):
         return None
     try:
-        seconds, nanos = wire.integer(message, 1), wire.integer(message, 2)
-        return _EPOCH + timedelta(seconds=seconds, microseconds=nanos // 1000)
+        return wire.timestamp(message)
     except wire.WireError as error:
         raise ObjectError(f"the object is damaged: {error}") from error
     except OverflowError as error:
-        raise ObjectError(f"the time {seconds} s after 1970 is out of range") from error
+        raise ObjectError(f"the time {wire.integer(message, 1)} s after 1970 is out of range") from error
 
 
 def _timestamp(text: str) -> datetime | None:

@@ -6,10 +6,9 @@ from functools import lru_cache
 from typing import Protocol
 
 from orchestrator.etcd import keyspace, wire
-from orchestrator.etcd.meta import CorruptError
+from orchestrator.etcd.keyspace import KEY_TAG
 
 _MAIN = struct.Struct(">Q")
-_KEY_TAG = 1 << 3 | wire.LENGTH_DELIMITED  # of an mvccpb.KeyValue
 _VALUE, _TOMBSTONE = 5, b"t"
 _NUMBER = rb"[\x80-\xff]{0,9}+[\0-\x7f]"
 _UP_TO_VALUE = re.compile(rb"\x10%b\x18%b\x20%b\x2a([\x80-\xff]{0,4}+[\0-\x7f])" % (_NUMBER, _NUMBER, _NUMBER))
@@ -47,10 +46,7 @@ def value_of(pair: memoryview) -> bytes:
     """
     if found := _up_to_value(pair, 0, len(pair)):
         return pair[found.end() : found.end() + _length(found[1])].tobytes()
-    try:
-        return bytes(wire.nested(pair, _VALUE))
-    except wire.WireError as error:
-        raise CorruptError(f"bucket 'key': a value is not an mvccpb.KeyValue: {error}") from error
+    return keyspace.read_field(pair, _VALUE)
 
 
 def check_values(keys: keyspace.Keyspace) -> None:
@@ -64,7 +60,7 @@ def check_values(keys: keyspace.Keyspace) -> None:
 
 def _up_to_value(buffer: memoryview, start: int, end: int) -> re.Match[bytes] | None:
     """Match what is between the key and the value of the pair at that place, if it is as usual and the value fits."""
-    if end - start < 2 or buffer[start] != _KEY_TAG or (key_bytes := buffer[start + 1]) >= 0x80:
+    if end - start < 2 or buffer[start] != KEY_TAG or (key_bytes := buffer[start + 1]) >= 0x80:
         return None
     found = _UP_TO_VALUE.match(buffer, start + 2 + key_bytes, end)
     return found if found and found.end() + _length(found[1]) <= end else None
@@ -72,4 +68,4 @@ def _up_to_value(buffer: memoryview, start: int, end: int) -> re.Match[bytes] | 
 
 @lru_cache(maxsize=1 << 14)
 def _length(varint: bytes) -> int:
-    return sum((byte & 0x7F) << 7 * index for index, byte in enumerate(varint))
+    return wire.varint(memoryview(varint), 0)[0]

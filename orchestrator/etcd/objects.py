@@ -21,7 +21,7 @@ Part = memoryview | dict[str, Any]
 """An object or a message within it."""
 
 _BASE64_TAG = 22
-_RAW = 2  # of runtime.Unknown
+_TYPE_META, _RAW = 1, 2  # of runtime.Unknown
 ENCRYPTED = b"k8s:enc:"
 _HEADER_BYTES = 512
 
@@ -39,6 +39,7 @@ class Field(NamedTuple):
 
 METADATA, SPEC, STATUS = Field(1, "metadata"), Field(2, "spec"), Field(3, "status")
 NAME, UID = Field(1, "name"), Field(5, "uid")  # of ObjectMeta
+API_VERSION, KIND = Field(1, "apiVersion"), Field(2, "kind")  # of TypeMeta
 _MAP_KEY = Field(1, "")
 
 
@@ -55,6 +56,13 @@ def open_object(value: bytes) -> Part:
     if not isinstance(found, dict):
         raise ObjectError("the value is JSON, but not an object")
     return found
+
+
+def open_envelope(value: bytes) -> tuple[str, memoryview]:
+    """Return `APIVERSION KIND` and the message of an object in Protocol Buffers. Raises ``ObjectError``."""
+    envelope = memoryview(value)[len(PREFIX) :]
+    type_meta = _nested(envelope, _TYPE_META)
+    return f"{text(type_meta, API_VERSION)} {text(type_meta, KIND)}", _nested(envelope, _RAW)
 
 
 def read_cbor(value: bytes) -> dict[str, Any]:

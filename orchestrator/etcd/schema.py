@@ -16,14 +16,12 @@ import json
 import struct
 from base64 import b64encode
 from collections.abc import Callable, Mapping, Sequence
-from datetime import UTC, datetime, timedelta
 from typing import Any, NamedTuple
 
 from orchestrator.etcd import wire
-from orchestrator.etcd.objects import CBOR, PREFIX, ObjectError, encryption_of, read_cbor
+from orchestrator.etcd.objects import CBOR, PREFIX, ObjectError, encryption_of, open_envelope, read_cbor
 
 Json = Any
-_EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _EMPTY = memoryview(b"")
 _DEPTH_MAX = 64
 
@@ -67,15 +65,13 @@ class Schema:
             if not isinstance(found, dict) or not isinstance(found.get("metadata") or {}, dict):
                 raise ObjectError("the value is not an object of Kubernetes")
             return Decoded(found)
+        type_name, message = open_envelope(value)
+        if type_name not in self._kinds:
+            raise ObjectError(f"{type_name} is not a kind that this program knows")
+        version, kind = type_name.split(" ")
+        reading = _Reading(self)
         try:
-            unknown = memoryview(value)[len(PREFIX) :]
-            type_meta = wire.nested(unknown, 1)
-            version, kind = wire.text(type_meta, 1), wire.text(type_meta, 2)
-            struct_name = self._kinds.get(f"{version} {kind}")
-            if struct_name is None:
-                raise ObjectError(f"{version} {kind} is not a kind that this program knows")
-            reading = _Reading(self)
-            found = reading.struct(struct_name, wire.nested(unknown, 2), "")
+            found = reading.struct(self._kinds[type_name], message, "")
         except (wire.WireError, struct.error, OverflowError) as error:
             raise ObjectError(f"the object is damaged: {error}") from error
         others = tuple(UnknownField(path, tuple(values)) for path, values in reading.unknown.items())
@@ -182,7 +178,7 @@ def _number(value: wire.Value | None) -> int:
         return 0
     if not isinstance(value, int):
         raise ObjectError("the object is damaged: a struct where a number belongs")
-    return value - (1 << 64) if value >> 63 else value
+    return wire.signed(value)
 
 
 def _double(value: wire.Value | None) -> float:
@@ -197,21 +193,12 @@ def _json(raw: bytes | memoryview) -> Json:
         raise ObjectError("the object has JSON in it that cannot be read") from error
 
 
-def _seconds(message: memoryview) -> tuple[int, int]:
-    return wire.integer(message, 1), wire.integer(message, 2)
-
-
 def _time(message: memoryview) -> str | None:
-    if not message:
-        return None
-    return f"{_EPOCH + timedelta(seconds=_seconds(message)[0]):%Y-%m-%dT%H:%M:%SZ}"
+    return f"{wire.timestamp(message, whole_seconds=True):%Y-%m-%dT%H:%M:%SZ}" if message else None
 
 
 def _micro_time(message: memoryview) -> str | None:
-    if not message:
-        return None
-    seconds, nanos = _seconds(message)
-    return f"{_EPOCH + timedelta(seconds=seconds, microseconds=nanos // 1000):%Y-%m-%dT%H:%M:%S.%fZ}"
+    return f"{wire.timestamp(message):%Y-%m-%dT%H:%M:%S.%fZ}" if message else None
 
 
 def _duration(message: memoryview) -> str:

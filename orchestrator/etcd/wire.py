@@ -5,12 +5,14 @@ messages of later versions can be read too.
 """
 
 from collections.abc import Iterator
+from datetime import UTC, datetime, timedelta
 
 Value = int | memoryview
 
 VARINT, FIXED64, LENGTH_DELIMITED, FIXED32 = 0, 1, 2, 5
 _FIXED_SIZES = {FIXED64: 8, FIXED32: 4}
 _VARINT_BYTES_MAX = 10
+_EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 
 
 class WireError(ValueError):
@@ -74,4 +76,15 @@ def integer(message: memoryview, number: int) -> int:
     for field, value in fields(message):
         if field == number and isinstance(value, int):
             found = value
-    return found - (1 << 64) if found >> 63 else found
+    return signed(found)
+
+
+def signed(value: int) -> int:
+    """Return an unsigned 64-bit varint as the signed number that it encodes."""
+    return value - (1 << 64) if value >> 63 else value
+
+
+def timestamp(message: memoryview, *, whole_seconds: bool = False) -> datetime:
+    """Read a Timestamp (1: seconds since 1970, 2: nanoseconds) to the microsecond. Raises ``OverflowError``."""
+    nanos = 0 if whole_seconds else integer(message, 2)
+    return _EPOCH + timedelta(seconds=integer(message, 1), microseconds=nanos // 1000)
