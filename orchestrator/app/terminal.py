@@ -10,19 +10,7 @@ import tty
 from contextlib import suppress
 from pathlib import Path
 
-from orchestrator.engine.stop import Stop
-
-_last_signal, _during_a_run = 0, False
-
-
-def last_signal() -> int:
-    """The newest signal that this process has received; 0 for none."""
-    return _last_signal
-
-
-def interrupted_a_run() -> bool:
-    """Whether a plan was being carried out at that signal: only then is there something to resume."""
-    return _during_a_run
+from orchestrator.engine.stop import Stop, record_signal
 
 
 class stop_on_signals:  # noqa: N801 - used as a statement
@@ -46,8 +34,7 @@ class stop_on_signals:  # noqa: N801 - used as a statement
             signal.signal(number, handler)
 
     def _handle(self, number: int) -> None:
-        global _last_signal, _during_a_run
-        _last_signal, _during_a_run = number, self._stop.gracefully
+        record_signal(number, during_a_run=self._stop.gracefully)
         again = bool(self._stop.signal_number)
         self._stop.signal_number = number
         if again or number == signal.SIGHUP or not self._stop.gracefully:

@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-import signal
 import sys
 from typing import TYPE_CHECKING
 
-from orchestrator.errors import InterruptedRunError, NotConfirmedError, again
+from orchestrator.errors import NotConfirmedError, again
 
 if TYPE_CHECKING:
     from orchestrator.app.cluster import Cluster
@@ -48,13 +47,13 @@ async def _typed(question: str) -> str:
     """The operator's answer. Raises InterruptedRunError if it is a signal."""
     import asyncio
 
-    from orchestrator.app.terminal import ask, last_signal
+    from orchestrator.app.terminal import ask
+    from orchestrator.engine.stop import interruption
 
     try:
         return await ask(question)
     except asyncio.CancelledError:
-        text, number = "interrupted: this command has changed nothing", last_signal() or signal.SIGINT
-        raise InterruptedRunError(text, again(), signal_number=number) from None
+        raise interruption("interrupted: this command has changed nothing") from None
 
 
 def refuse_other_name(name: str, confirm: str | None) -> None:

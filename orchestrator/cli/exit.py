@@ -33,26 +33,30 @@ def load_fast() -> None:
 def run_alone(work: Callable[[], None]) -> None:
     """Like `run_command`, for a command that asks no host."""
     gc.set_threshold(*_USUAL)
-    received: list[int] = []
     try:
-        with _like_ctrl_c(received):
+        with _like_ctrl_c():
             work()
     except (KeyboardInterrupt, InterruptedRunError) as error:
-        from orchestrator.app.terminal import last_signal
+        from orchestrator.engine.stop import interruption
 
         what = error.message if isinstance(error, InterruptedRunError) else "interrupted"
-        number = received[0] if received else last_signal() or signal.SIGINT
-        fail(InterruptedRunError(what, again(), signal_number=number), None)
+        fail(interruption(what), None)
     except OrchestratorError as error:
         fail(error, None)
 
 
 @contextmanager
-def _like_ctrl_c(received: list[int]) -> Iterator[None]:
-    """Have SIGTERM and SIGHUP end the command as Ctrl-C does, so that it cleans up. ``received`` gets their numbers."""
+def _like_ctrl_c() -> Iterator[None]:
+    """Treat SIGTERM and SIGHUP like Ctrl-C, so that the command cleans up. The first signal sets the exit code."""
+    from orchestrator.engine.stop import record_signal
+
+    is_first = True
 
     def handle(number: int, frame: FrameType | None) -> None:
-        received.append(number)
+        nonlocal is_first
+        if is_first:
+            is_first = False
+            record_signal(number)
         of_ctrl_c = signal.getsignal(signal.SIGINT)  # asyncio has its own, and a job in the background has none
         (of_ctrl_c if callable(of_ctrl_c) else signal.default_int_handler)(signal.SIGINT, frame)
 
@@ -76,12 +80,12 @@ def run_command(work: Callable[[], Coroutine[Any, Any, None]], inventory: Path |
     except OrchestratorError as error:
         fail(error, inventory)
     except (KeyboardInterrupt, asyncio.CancelledError):
-        from orchestrator.app.terminal import interrupted_a_run, last_signal
+        from orchestrator.engine.stop import interrupted_a_run, interruption
 
         what, following = "interrupted", again()
         if interrupted_a_run():
             what, following = "aborted; steps already running on hosts will finish on their own", ours("resume")
-        fail(InterruptedRunError(what, following, signal_number=last_signal() or signal.SIGINT), inventory)
+        fail(interruption(what, following), inventory)
 
 
 _answered = False

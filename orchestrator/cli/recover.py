@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import signal
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from functools import partial
@@ -16,7 +15,7 @@ from orchestrator.cli.complete import one_of
 from orchestrator.cli.confirm import confirm_name, refuse_other_name
 from orchestrator.cli.exit import fail, print_json, run_alone, run_command, warn
 from orchestrator.cli.session import opened, read_alone, with_snapshot
-from orchestrator.errors import InterruptedRunError, NextStep, UsageError, again, program
+from orchestrator.errors import NextStep, UsageError, program
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Iterator, Sequence
@@ -157,13 +156,13 @@ def _continues_alone() -> Iterator[None]:
     """Say how an interrupted recovery continues: no run is open on any host."""
     from asyncio import CancelledError
 
-    from orchestrator.app.terminal import last_signal
+    from orchestrator.engine.stop import interruption
 
     try:
         yield
     except CancelledError as error:
         what = "interrupted; what is created stays, and the same command continues"
-        raise InterruptedRunError(what, again(), signal_number=last_signal() or signal.SIGINT) from error
+        raise interruption(what) from error
 
 
 def _with_kinds(words: Sequence[str]) -> tuple[str, ...]:

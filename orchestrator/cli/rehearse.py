@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import signal
 from collections.abc import Callable
 from contextlib import ExitStack
 from functools import partial
@@ -16,7 +15,7 @@ from orchestrator.cli.complete import HERE
 from orchestrator.cli.exit import print_json, run_alone, run_command
 from orchestrator.cli.session import opened, read_alone, with_snapshot
 from orchestrator.cli.snapshot import File
-from orchestrator.errors import InterruptedRunError, RefusedError, again
+from orchestrator.errors import RefusedError
 
 if TYPE_CHECKING:
     from orchestrator.app.rehearsal_programs import RehearsalPrograms
@@ -90,7 +89,7 @@ async def _on_host(
 
     from orchestrator.adapters.inventory_file import load_inventory
     from orchestrator.app.host_rehearsal import rehearse_on
-    from orchestrator.app.terminal import last_signal
+    from orchestrator.engine.stop import interruption
 
     chosen.refuse_unfit(host)
     known = load_inventory(inventory)
@@ -101,7 +100,7 @@ async def _on_host(
                 found = await rehearse_on(cluster, host, source, programs)
     except asyncio.CancelledError as error:
         text = f"interrupted; what has begun on {host} ends there, and leaves nothing"
-        raise InterruptedRunError(text, again(), signal_number=last_signal() or signal.SIGINT) from error
+        raise interruption(text) from error
     show(source.address, found)
 
 

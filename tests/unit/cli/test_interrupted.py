@@ -10,6 +10,7 @@ import pytest
 
 from orchestrator.app import terminal
 from orchestrator.cli.exit import run_command
+from orchestrator.engine import stop
 from orchestrator.engine.stop import Stop
 
 
@@ -18,8 +19,8 @@ def test_next_command(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], has_begun: bool, command: str
 ) -> None:
     monkeypatch.setattr("sys.argv", ["orchestrator", "check"])
-    monkeypatch.setattr(terminal, "_last_signal", 0)  # so that later tests get both back
-    monkeypatch.setattr(terminal, "_during_a_run", False)
+    monkeypatch.setattr(stop, "_last_signal", 0)  # so that later tests get both back
+    monkeypatch.setattr(stop, "_during_a_run", False)
 
     async def work() -> None:
         with terminal.stop_on_signals(Stop(gracefully=has_begun)):
