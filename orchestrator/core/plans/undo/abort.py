@@ -22,7 +22,6 @@ from orchestrator.core.plans.undo.phases import (
     volumes_phase,
 )
 from orchestrator.core.plans.undo.target import Undone
-from orchestrator.errors import RefusedError, again
 
 
 def abort(undone: Undone) -> tuple[Phase, ...]:
@@ -32,7 +31,7 @@ def abort(undone: Undone) -> tuple[Phase, ...]:
         raise undone.refused("is past its point of no return: it can only be resumed or rolled back", following)
     undone.refuse_if_it_took_over()
     refuse_way_back(undone)
-    _refuse_missing(undone)
+    undone.require_old_data(is_set_aside=False)
     stopped = undone.begun(PhaseName.STOP) or bool(undone.holds)
     start = (
         (*volumes_phase(undone, "abort"), _start_again(undone), *api_phase(undone, undone.masters)) if stopped else ()
@@ -44,17 +43,6 @@ def abort(undone: Undone) -> tuple[Phase, ...]:
         *start,
         release_phase(undone, blocks, lambda master: unstage(undone, master), held=stopped),
     )
-
-
-def _refuse_missing(undone: Undone) -> None:
-    """Raises RefusedError if old data is missing. A plan that is made without its disk has wrong paths."""
-    for master in undone.masters:
-        if undone.left[master.name].is_missing:
-            raise RefusedError(
-                f"{master.name}: the old data has disappeared from {master.etcd.data}: mount its disk. If the disk is "
-                f"lost, add --without {master.name}, or create {master.etcd.member_path} to start etcd without data",
-                again(),
-            )
 
 
 def _unschedule(undone: Undone) -> Phase:

@@ -64,13 +64,7 @@ def check_rollback(plan: Plan, superseded_by: Sequence[str]) -> Iterator[Finding
 def _refuse_lost(undone: Undone) -> None:
     """Raises RefusedError if old data is missing, or if those that had none are missed for a quorum. Lost masters are
     no reason: what is left is as before the run, and free for a new restore."""
-    for master in undone.masters:
-        if not undone.old_data(master):
-            raise RefusedError(
-                f"{master.name}: the old data of run {undone.plan.run} is missing from {undone.before(master).kept}; "
-                "mount its disk, put it back there, or restore a snapshot",
-                ours("status"),
-            )
+    undone.require_old_data(is_set_aside=True)
     if undone.without_data and len(undone.with_data) <= (len(undone.masters) + len(undone.inventory.left_out)) // 2:
         empty = [master.name for master in undone.without_data]
         names = listed(empty + [host.name for host in undone.inventory.left_out])

@@ -23,7 +23,7 @@ from orchestrator.core.runs.down import Down
 from orchestrator.core.runs.late import late_masters
 from orchestrator.core.text import listed
 from orchestrator.core.timeouts import RESTART_S
-from orchestrator.errors import RefusedError, ours
+from orchestrator.errors import RefusedError, again, ours
 
 
 @dataclass(frozen=True, slots=True)
@@ -95,6 +95,26 @@ class Undone:
         has_answered = any(fact.cluster_id for fact in self.plan.facts if fact.host == master.name)
         is_mounted = before.staged in paths
         return "none" if is_mounted and not has_answered else ""
+
+    def require_old_data(self, *, is_set_aside: bool) -> None:
+        """Raise RefusedError if a master's old data is missing: a plan that is made without its disk has wrong paths.
+
+        A rollback needs the data where the run has set it aside. An abort also accepts the data in its original place.
+        """
+        for master in self.masters:
+            if is_set_aside and not self.old_data(master):
+                raise RefusedError(
+                    f"{master.name}: the old data of run {self.plan.run} is missing from {self.before(master).kept}; "
+                    "mount its disk, put it back there, or restore a snapshot",
+                    ours("status"),
+                )
+            if not is_set_aside and self.left[master.name].is_missing:
+                raise RefusedError(
+                    f"{master.name}: the old data has disappeared from {master.etcd.data}: mount its disk. "
+                    f"If the disk is lost, add --without {master.name}, "
+                    f"or create {master.etcd.member_path} to start etcd without data",
+                    again(),
+                )
 
     def is_behind(self, master: Master) -> bool:
         """Whether the run went on without this master before its old data was kept."""
