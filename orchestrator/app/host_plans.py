@@ -10,6 +10,7 @@ from orchestrator.app.cluster import Cluster
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.model.stored_plan import parse_plan
 from orchestrator.core.text import printable
+from orchestrator.engine.host_file import read_bytes
 from orchestrator.errors import HaltedError
 from orchestrator.etcd.weight import TOO_HEAVY, WEIGHT_MAX, model_weight
 from orchestrator.formats import FormatError
@@ -34,7 +35,7 @@ async def read_plans(cluster: Cluster, run: str, sha256s: Mapping[str, str]) -> 
             continue
         path = f"{cluster.inventory.host(name).paths.state}/{run}/plan.json"
         try:
-            text = b"".join([chunk async for chunk in cluster.remotes[name].read(path, _BYTES_MAX)])
+            text = await read_bytes(cluster.remotes[name], path, _BYTES_MAX)
             if hashlib.sha256(text).hexdigest() != sha256:
                 continue
             if 2 * holders[sha256] >= answering:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shutil
 import time
 from collections.abc import Callable
 from dataclasses import replace
@@ -12,6 +11,7 @@ from typing import TypeVar
 from urllib.parse import quote
 
 from orchestrator.adapters.snapshot_file import open_snapshot
+from orchestrator.adapters.stores.spool import Spool
 from orchestrator.adapters.throwaway_api import ApiProgram, ThrowawayApi
 from orchestrator.adapters.throwaway_etcd import Programs, ThrowawayEtcd, find_programs
 from orchestrator.app.located import Located, reading
@@ -56,7 +56,7 @@ def rehearse(source: Located, etcd: Path | None, reporter: Reporter, api: ApiPro
     if api and not api.encryption:
         refuse_encrypted(found)
     with private_spool() as spool:
-        _refuse_small_disk(spool.path, facts)
+        _refuse_small_disk(spool, facts)
         with ThrowawayEtcd(programs, source.path, spool.path / "data", is_hashed=facts.hashed) as member:
             served = _serve(member, programs, facts, reporter)
             return replace(served, api=_list_all(member, api, found, reporter)) if api else served
@@ -123,8 +123,8 @@ def _wait(ask: Callable[[], T | None], member: ThrowawayEtcd, within_s: float, c
     return answer
 
 
-def _refuse_small_disk(folder: Path, facts: SnapshotFacts) -> None:
-    needed, free = facts.size_bytes + LOG_BYTES, shutil.disk_usage(folder).free
+def _refuse_small_disk(spool: Spool, facts: SnapshotFacts) -> None:
+    needed, free = facts.size_bytes + LOG_BYTES, spool.free_bytes()
     if free < needed:
-        what = f"{folder} has {size(free)} free, and a rehearsal needs {size(needed)}; set TMPDIR to another disk"
-        raise UsageError(what, program("ls", "-ld", str(folder)))
+        what = f"{spool.path} has {size(free)} free, and a rehearsal needs {size(needed)}; set TMPDIR to another disk"
+        raise UsageError(what, program("ls", "-ld", str(spool.path)))

@@ -12,7 +12,7 @@ from orchestrator.core.model.plan import Plan
 from orchestrator.core.runs.markers import fenced, is_later
 from orchestrator.core.runs.progress import resume
 from orchestrator.core.timeouts import FENCE_LOOK_S, SETTLE_WAIT_S
-from orchestrator.engine.host_file import read_text
+from orchestrator.engine.host_file import read_newest_attempt
 from orchestrator.errors import HaltedError, LockedError, OrchestratorError, UnreachableError, ours
 from orchestrator.ports import Remote
 
@@ -47,15 +47,11 @@ class Fence:
 
     async def refuse_fenced(self) -> None:
         """Raises LockedError if a later attempt has taken over: then that attempt judges what failed."""
-
-        async def newest(name: str, state: str) -> str:
-            return await read_text(self.remotes[name], f"{state}/{self.plan.run}/attempt")
-
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(FENCE_LOOK_S):
                 hosts = self.plan.inventory.masters
                 found = await asyncio.gather(
-                    *(newest(host.name, host.paths.state) for host in hosts), return_exceptions=True
+                    *(read_newest_attempt(self.remotes, host, self.plan.run) for host in hosts), return_exceptions=True
                 )
                 for host, attempt in zip(hosts, found, strict=True):
                     if isinstance(attempt, str) and is_later(attempt, self.attempt):

@@ -18,7 +18,7 @@ from orchestrator.core.model.outcome import Command, Ended, Outcome
 from orchestrator.core.model.plan import Plan, Step
 from orchestrator.core.runs.markers import was_cut_off
 from orchestrator.core.timeouts import FENCE_LOOK_S
-from orchestrator.engine.host_file import read_text
+from orchestrator.engine.host_file import read_newest_attempt
 from orchestrator.ports import Clock, HostError, Remote
 
 _DID_NOT_RUN = 125
@@ -91,8 +91,7 @@ class Hooks:
 
     async def _newest(self, host: Host) -> str:
         """The newest attempt on that host; empty if the host does not say."""
-        path = f"{host.paths.state}/{self.plan.run}/attempt"
         try:
-            return await read_text(self.remotes[host.name], path)
+            return await read_newest_attempt(self.remotes, host, self.plan.run)
         except HostError:
             return ""

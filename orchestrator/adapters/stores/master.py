@@ -55,15 +55,13 @@ class MasterSnapshot:
         path = beside(self._path)
         if not path:
             return b""
-        values: dict[str, str | tuple[str, ...]] = {"path": path, "bytes": str(MOST_FACTS_BYTES)}
-        output = await self._look(Script(file="observe/head.sh", values=values, timeout_s=LOOK_S))
+        output = await self._read_head(path, MOST_FACTS_BYTES)
         return output.stdout if output.exit_code == 0 else b""
 
     async def checksums(self) -> bytes | None:
         """Return the checksum file beside the snapshot; None if there is none. Raises OrchestratorError."""
         path = f"{self._path}{CHECKSUM_ENDING}"
-        values: dict[str, str | tuple[str, ...]] = {"path": path, "bytes": str(MOST_CHECKSUM_BYTES)}
-        output = await self._look(Script(file="observe/head.sh", values=values, timeout_s=LOOK_S))
+        output = await self._read_head(path, MOST_CHECKSUM_BYTES)
         if output.failure:
             raise OrchestratorError(f"{self._remote.name}: cannot read {path}: {output.detail}", again())
         return output.stdout if output.exit_code == 0 else None
@@ -77,6 +75,10 @@ class MasterSnapshot:
             why = output.detail or output.stderr.decode("utf-8", "replace").strip() or "not a file"
             raise HostError(f"{self._remote.name}: cannot read {self._path}: {why}")
         return whole_number(words[0]), words[-2] if hashed else ""
+
+    async def _read_head(self, path: str, most_bytes: int) -> Output:
+        values: dict[str, str | tuple[str, ...]] = {"path": path, "bytes": str(most_bytes)}
+        return await self._look(Script(file="observe/head.sh", values=values, timeout_s=LOOK_S))
 
     async def _look(self, script: Script) -> Output:
         return await self._remote.look(script.command(self._scripts[script.file]))

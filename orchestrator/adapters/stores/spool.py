@@ -42,9 +42,13 @@ class Spool:
         """Return the path of the bytes received so far, a name that is never taken for a backup."""
         return self.path / f"{name}.part"
 
+    def free_bytes(self) -> int:
+        """Return the free space on the directory's disk."""
+        return shutil.disk_usage(self.path).free
+
     def why_no_room(self, size_bytes: int) -> str:
         """Say why a file of that size does not fit; empty if it does."""
-        free = shutil.disk_usage(self.path).free
+        free = self.free_bytes()
         return f"it has {size(size_bytes)}, but {self.path} has {size(free)} free" if size_bytes > free else ""
 
     async def receive(
