@@ -1,6 +1,7 @@
-"""`python -m tests.integration.bombs NAME` parses the heaviest allowed answer of a kind, and prints its peak memory.
+"""Measure the peak memory needed to parse the heaviest host response that the limits allow.
 
-It is a process because tracemalloc does not see what pydantic and libyaml allocate.
+Run as `python -m tests.integration.bombs NAME`. A separate process is needed because tracemalloc does not see what
+pydantic and libyaml allocate.
 """
 
 from __future__ import annotations
@@ -33,7 +34,7 @@ from tests.unit.distros.recordings import host, recorded
 
 @dataclass(frozen=True)
 class Bomb:
-    """A text for a parser. ``part`` is repeated, with a number in the place of each `#`."""
+    """A generated input for a parser. ``part`` is repeated, with each `#` replaced by a unique number."""
 
     parse: Callable[[str], object]
     part: str
@@ -52,7 +53,7 @@ class Bomb:
 
 
 def check_master(fact: str, text: str) -> object:
-    """Read and check a real master, but for one fact."""
+    """Parse and check the recorded facts of a real master, with one fact replaced by ``text``."""
     facts, distro = parse_facts(facts_text(recorded("master") | {fact: text})), DISTROS["kublr"]
     views = builders.masters() | {"master-1": distro.read_volume(distro.read_host(host(), facts, 0.0), facts)}
     return check_all(builders.inventory(), builders.snapshot_facts(), views, frozenset(), Method("manual"))
@@ -78,10 +79,10 @@ BOMBS = {
 
 
 def main(name: str) -> None:
-    importlib.import_module("orchestrator.app.running")  # what a command has loaded by then
-    answer = BOMBS[name].heaviest()
+    importlib.import_module("orchestrator.app.running")  # a real command has loaded this module before it parses
+    response = BOMBS[name].heaviest()
     with contextlib.suppress(ValueError):
-        BOMBS[name].parse(answer.decode())
+        BOMBS[name].parse(response.decode())
     kib = dict(re.findall(r"(\w+):\s+(\d+) kB", Path("/proc/self/status").read_text()))
     print((int(kib["VmHWM"]) - int(kib["RssFile"])) * 1024)
 

@@ -1,4 +1,4 @@
-"""Chooses the shell of each script test, and marks the tests that need more than `make test` provides."""
+"""Choose the shell for each script test, and mark the tests that need more than `make test` provides."""
 
 from collections import defaultdict
 from zlib import crc32
@@ -26,8 +26,10 @@ def pytest_collection_modifyitems(config, items):
 
 
 def with_one_shell(items):
-    """Keep one shell for each test that is not marked `every_shell`. The test's name decides which, so that each shell
-    runs its share, and always the same tests."""
+    """Keep one shell for each test that is not marked `every_shell`.
+
+    A hash of the test's name picks the shell, so the tests are spread over the shells and the choice is stable.
+    """
     shells = defaultdict(list)
     for item in items:
         if shell := shell_of(item):
@@ -40,7 +42,7 @@ def with_one_shell(items):
 
 
 def shell_of(item):
-    """Return the shell that runs this item's script; empty if it has none, or must run with all."""
+    """Return the shell that runs the item's script, or "" if the item has no shell or must run in all of them."""
     shell = parameters(item).get("host")
     return shell if shell in SHELLS and not item.get_closest_marker("every_shell") else ""
 

@@ -1,4 +1,4 @@
-"""Small answers of a host that stand for much memory, or for work without end."""
+"""Small responses from a host must not cause excessive memory use or endless work."""
 
 from __future__ import annotations
 
@@ -31,12 +31,12 @@ from tests.unit.etcd.wal_files import NAME
 KEY = (b"/registry/pods/a/b", 1)
 
 
-def read_log(content: bytes) -> object:
+def read_wal(content: bytes) -> object:
     return read_candidate(MasterView("master-1"), f"{NAME}\n".encode() + content)
 
 
-@pytest.mark.parametrize("read", [read_page, read_log])
-def test_packed_answer_takes_little_memory(read: Callable[[bytes], object]) -> None:
+@pytest.mark.parametrize("read", [read_page, read_wal])
+def test_gzip_bomb_takes_little_memory(read: Callable[[bytes], object]) -> None:
     bomb = gzip.compress(b"\xff" * (64 << 20), 1)
     tracemalloc.start()
     try:
@@ -48,25 +48,26 @@ def test_packed_answer_takes_little_memory(read: Callable[[bytes], object]) -> N
 
 
 @pytest.mark.parametrize(
-    ("keys", "of_keys", "before"), [(1, 2, 0), (PAGE_KEYS, 10**18, 0), (PAGE_KEYS, PAGE_KEYS + 1, KEYS_MAX)]
+    ("keys", "remaining_keys", "keys_read"),
+    [(1, 2, 0), (PAGE_KEYS, 10**18, 0), (PAGE_KEYS, PAGE_KEYS + 1, KEYS_MAX)],
 )
-def test_pages_without_end_are_refused(keys: int, of_keys: int, before: int) -> None:
+def test_endless_pagination_is_refused(keys: int, remaining_keys: int, keys_read: int) -> None:
     with pytest.raises(AnswerError):
-        refuse_endless(Page((KEY,) * keys, 1, b"further", of_keys), before)
+        refuse_endless(Page((KEY,) * keys, 1, b"further", remaining_keys), keys_read)
 
 
-def test_only_the_last_page_is_short() -> None:
+def test_full_page_and_short_last_page_are_accepted() -> None:
     refuse_endless(Page((KEY,) * PAGE_KEYS, 1, b"further", PAGE_KEYS + 1), 0)
     refuse_endless(Page((KEY,), 1, None, 1), PAGE_KEYS)
 
 
 @pytest.mark.parametrize("name", BOMBS)
-def test_heaviest_answer_keeps_the_laptop_below_150_mb(name: str) -> None:
+def test_heaviest_response_needs_less_than_150_mb(name: str) -> None:
     peak_bytes = int(subprocess.check_output([sys.executable, "-m", "tests.integration.bombs", name]))
     assert peak_bytes < 150_000_000
 
 
-def test_answers_of_the_largest_clusters_are_not_too_heavy() -> None:
+def test_responses_of_largest_clusters_stay_below_weight_limit() -> None:
     """Kubernetes supports 5,000 Nodes and 10,000 Services. With IPVS, each Service is an address of every host."""
     service = f" |-- 10.100.200.100\n /32 host LOCAL\n{'f' * 32} 04 80 00 80 kube-ipvs0\n"
     node = "10.100.200.100 worker-1000.cluster.example.com worker-1000\n"
@@ -87,15 +88,15 @@ def test_answers_of_the_largest_clusters_are_not_too_heavy() -> None:
     assert model_weight(canonical_json(builders.plan(builders.inventory(7, 92))).encode()) < WEIGHT_MAX * 0.6
 
 
-def test_comparison_refuses_made_up_names() -> None:
+def test_comparison_refuses_too_many_distinct_names() -> None:
     with pytest.raises(AnswerError, match="names in its keys"):
         add_many(Comparison(KeyIndex(), "/registry/", 1).add, b"/registry/kind%d/a")
 
 
-@pytest.mark.parametrize("folder", [b"kind%d/a", b"minions/%d", b"masterleases/%d", b"leases/kube-node-lease/%d"])
-def test_census_refuses_made_up_names(folder: bytes) -> None:
+@pytest.mark.parametrize("key_pattern", [b"kind%d/a", b"minions/%d", b"masterleases/%d", b"leases/kube-node-lease/%d"])
+def test_census_refuses_too_many_distinct_names(key_pattern: bytes) -> None:
     with pytest.raises(AnswerError, match="names in its keys"):
-        add_many(Census("/registry/", 1).add, b"/registry/" + folder)
+        add_many(Census("/registry/", 1).add, b"/registry/" + key_pattern)
 
 
 def test_many_namespaces_are_all_counted() -> None:
@@ -103,7 +104,7 @@ def test_many_namespaces_are_all_counted() -> None:
     add_many(comparison.add, b"/registry/pods/team-%d/a")
     _, rows = comparison.result(2)
     assert len(rows) < 10_000
-    assert [it.created.total for it in per_resource(rows)] == [50_000]
+    assert [row.created.total for row in per_resource(rows)] == [50_000]
 
 
 def add_many(add: Callable[[bytes, int], None], key: bytes) -> None:

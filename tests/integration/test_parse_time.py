@@ -1,4 +1,4 @@
-"""No parser of host output needs more than linear time for long input."""
+"""Every parser of host output takes linear time on long input."""
 
 from __future__ import annotations
 
@@ -11,13 +11,13 @@ from tests.support.hostile_hosts import (
     WORDS,
 )
 
-PROCESSOR_S = 10.0
-"""For 50,000 characters. A parser needs some milliseconds for it; one that is quadratic needs minutes."""
+CPU_LIMIT_S = 10.0
+"""The limit for 50,000 characters. A linear parser needs milliseconds; a quadratic one needs minutes."""
 
 
 @pytest.mark.parametrize("name", PARSERS)
-def test_long_words_take_no_long_time(name: str) -> None:
+def test_long_input_is_parsed_quickly(name: str) -> None:
     for word in WORDS:
-        began_s = time.process_time()
+        start_s = time.process_time()
         PARSERS[name].call(word * (50_000 // max(1, len(word))))
-        assert time.process_time() - began_s < PROCESSOR_S, word
+        assert time.process_time() - start_s < CPU_LIMIT_S, word

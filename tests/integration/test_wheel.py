@@ -1,4 +1,4 @@
-"""The wheel carries all that the program needs: built, installed elsewhere, and run from there."""
+"""The wheel is complete: these tests build it, install it outside the checkout, and run it there."""
 
 from __future__ import annotations
 
@@ -17,28 +17,29 @@ ROOT = Path(__file__).parents[2]
 
 
 def run(*argv: object, cwd: Path) -> str:
-    """Standard output of a program that must succeed; nothing of this checkout is on its path."""
+    """Run a command that must succeed, without this checkout on Python's path. Return its stdout."""
     environment = {name: value for name, value in os.environ.items() if not name.startswith("PYTHON")}
-    ended = subprocess.run(
+    result = subprocess.run(
         [str(arg) for arg in argv], capture_output=True, text=True, cwd=cwd, env=environment, timeout=120, check=False
     )
-    assert ended.returncode == 0, ended.stderr
-    return ended.stdout
+    assert result.returncode == 0, result.stderr
+    return result.stdout
 
 
 @pytest.fixture(scope="module")
 def wheel(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    folder = tmp_path_factory.mktemp("wheel")
-    run(sys.executable, "-m", "build", "--wheel", "--no-isolation", "--outdir", folder, ROOT, cwd=folder)
-    (built,) = folder.glob("etcd_orchestrator-*.whl")
+    directory = tmp_path_factory.mktemp("wheel")
+    run(sys.executable, "-m", "build", "--wheel", "--no-isolation", "--outdir", directory, ROOT, cwd=directory)
+    (built,) = directory.glob("etcd_orchestrator-*.whl")
     return built
 
 
 @pytest.fixture(scope="module")
 def installed(wheel: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """A virtual environment with the wheel alone; its dependencies are those of this one, so that no network is needed.
+    """A virtual environment with only the wheel installed.
 
-    Paths in a .pth file are not searched for further .pth files: this checkout, installed as editable, stays out.
+    Dependencies come from the current environment through a .pth file, so no network is needed. Python does not search
+    such paths for further .pth files, so the editable install of this checkout stays invisible.
     """
     root = tmp_path_factory.mktemp("installed")
     venv.create(root, with_pip=False)
@@ -54,20 +55,20 @@ def python(installed: Path) -> Path:
     return installed / "bin/python"
 
 
-def test_the_wheel_carries_templates_and_inventories(wheel: Path) -> None:
+def test_wheel_contains_templates_and_inventories(wheel: Path) -> None:
     names = set(zipfile.ZipFile(wheel).namelist())
-    for folder in ("templates", "inventories"):
-        here = {path.relative_to(ROOT).as_posix() for path in (ROOT / folder).rglob("*") if path.is_file()}
-        assert here
-        assert {f"orchestrator/{name}" for name in here} <= names
+    for directory in ("templates", "inventories"):
+        source_files = {path.relative_to(ROOT).as_posix() for path in (ROOT / directory).rglob("*") if path.is_file()}
+        assert source_files
+        assert {f"orchestrator/{name}" for name in source_files} <= names
     assert not [name for name in names if name.startswith(("tests/", "templates/")) or "__pycache__" in name]
 
 
-def test_what_runs_is_what_was_installed(python: Path, tmp_path: Path) -> None:
+def test_installed_package_is_used_instead_of_checkout(python: Path, tmp_path: Path) -> None:
     code = "import orchestrator; from orchestrator.adapters import templates; print(templates.folder('templates'))"
-    folder = Path(run(python, "-c", code, cwd=tmp_path).strip())
-    assert python.parents[1] in folder.parents
-    assert not folder.is_relative_to(ROOT)
+    directory = Path(run(python, "-c", code, cwd=tmp_path).strip())
+    assert python.parents[1] in directory.parents
+    assert not directory.is_relative_to(ROOT)
 
 
 def test_templates_and_inventories_are_read_from_the_package(python: Path, tmp_path: Path) -> None:
@@ -88,7 +89,7 @@ def test_templates_and_inventories_are_read_from_the_package(python: Path, tmp_p
     assert len(clusters) == len(list((ROOT / "inventories").glob("kublr*.yml")))
 
 
-def test_the_command_answers_from_another_folder(python: Path, installed: Path, tmp_path: Path) -> None:
+def test_command_runs_from_any_directory(python: Path, installed: Path, tmp_path: Path) -> None:
     for argv in ([python, "-m", "orchestrator"], [python, installed_command(installed)]):
         text = run(*argv, "--help", cwd=tmp_path)
         assert "restart-workers" in text
@@ -97,6 +98,6 @@ def test_the_command_answers_from_another_folder(python: Path, installed: Path, 
 
 
 def installed_command(installed: Path) -> Path:
-    """`pip install --target` puts console scripts into the folder bin of that target."""
+    """Return the console script, which `pip install --target` puts into the target's bin directory."""
     (command,) = installed.rglob("bin/orchestrator")
     return command

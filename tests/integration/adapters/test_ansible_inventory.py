@@ -1,4 +1,4 @@
-"""`init --from` reads an inventory in the same way with `ansible-inventory` and without it."""
+"""`init --from` reads an Ansible inventory the same way with and without `ansible-inventory`."""
 
 from __future__ import annotations
 
@@ -103,7 +103,7 @@ CASES = {
 
 @pytest.fixture(autouse=True)
 def own_ansible(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Use the Ansible of the tests' environment, without the developer's settings."""
+    """Use the Ansible installed in the test environment, without the developer's settings."""
     for name in [name for name in os.environ if name.startswith("ANSIBLE_")]:
         monkeypatch.delenv(name)
     (tmp_path / "ansible.cfg").write_text("")
@@ -113,7 +113,7 @@ def own_ansible(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("PATH", f"{Path(sys.executable).parent}:{os.environ['PATH']}")
 
 
-def written(directory: Path, files: dict[str, str]) -> Path:
+def write_files(directory: Path, files: dict[str, str]) -> Path:
     for name, text in files.items():
         (directory / name).parent.mkdir(parents=True, exist_ok=True)
         (directory / name).write_text(text)
@@ -122,63 +122,63 @@ def written(directory: Path, files: dict[str, str]) -> Path:
 
 @pytest.mark.parametrize("files", CASES.values(), ids=CASES)
 def test_fallback_agrees_with_ansible(files: dict[str, str], tmp_path: Path) -> None:
-    file = written(tmp_path, files)
+    file = write_files(tmp_path, files)
     text, listed = files[file.name], ansible_files.listed_by_ansible(file)
     assert listed
-    real, ours = read_groups("", listed), read_groups(text, read_yaml(text, as_ansible=True).data)
-    assert ansible_files.add_variable_files(ours, tmp_path) == []
-    for name in real.groups.keys() - {"all", "ungrouped"}:
-        assert ours.members(name) == real.members(name)
-    assert ours.hosts.keys() == real.hosts.keys()
-    assert draft_of(ours, "", "kubeadm") == draft_of(real, "", "kubeadm")
-    assert guess_from_ansible(ours) == guess_from_ansible(real)
+    from_ansible, from_fallback = read_groups("", listed), read_groups(text, read_yaml(text, as_ansible=True).data)
+    assert ansible_files.add_variable_files(from_fallback, tmp_path) == []
+    for name in from_ansible.groups.keys() - {"all", "ungrouped"}:
+        assert from_fallback.members(name) == from_ansible.members(name)
+    assert from_fallback.hosts.keys() == from_ansible.hosts.keys()
+    assert draft_of(from_fallback, "", "kubeadm") == draft_of(from_ansible, "", "kubeadm")
+    assert guess_from_ansible(from_fallback) == guess_from_ansible(from_ansible)
 
 
-def test_fallback_counts_when_ansible_fails(tmp_path: Path) -> None:
+def test_fallback_is_used_when_ansible_fails(tmp_path: Path) -> None:
     files = {
         "hosts": "[etcd]\nm1\n",
         "group_vars/all": "$ANSIBLE_VAULT;1.1;AES256\n6162\n",
         "host_vars/m1": "ansible_host: a",
     }
-    draft, _ = read_ansible(written(tmp_path, files), files["hosts"], "", ask_ansible=True)
+    draft, _ = read_ansible(write_files(tmp_path, files), files["hosts"], "", ask_ansible=True)
     assert draft.masters == (DraftHost("m1", "a"),)
     assert "ansible-inventory failed" in draft.left_out[0]
     assert draft.left_out[1] == f"{tmp_path}/group_vars/all: encrypted with ansible-vault"
 
 
-def test_ansible_cfg_gives_defaults(tmp_path: Path) -> None:
+def test_ansible_cfg_supplies_defaults(tmp_path: Path) -> None:
     settings = (
         "[defaults]\nremote_user = ops\nprivate_key_file = keys/id\n[ssh_connection]\nssh_args = -C -F /dev/null\n"
     )
-    file = written(tmp_path, {"hosts": "[etcd]\nm1\nm2 ansible_user=own\n", "ansible.cfg": settings})
+    file = write_files(tmp_path, {"hosts": "[etcd]\nm1\nm2 ansible_user=own\n", "ansible.cfg": settings})
     assert [(host.user, host.key, host.config) for host in load_inventory(file).hosts] == [
         (user, f"{tmp_path}/keys/id", "none") for user in ("ops", "own")
     ]
 
 
-def init(directory: Path, *words: str) -> subprocess.CompletedProcess[str]:
-    argv = [sys.executable, "-m", "orchestrator", "init", "--from", "hosts", *words]
+def run_init(directory: Path, *args: str) -> subprocess.CompletedProcess[str]:
+    argv = [sys.executable, "-m", "orchestrator", "init", "--from", "hosts", *args]
     return subprocess.run(argv, cwd=directory, capture_output=True, text=True, check=False)
 
 
-def test_command_reports_its_choices_and_writes_only_what_loads(tmp_path: Path) -> None:
+def test_init_reports_its_choices_and_writes_only_valid_inventory(tmp_path: Path) -> None:
     (tmp_path / "hosts").write_text("[masters]\nmaster1 ansible_host=127.0.0.1\n[db]\nd1\n", "utf-16")
-    shown = " ".join(init(tmp_path).stdout.split())
+    output = " ".join(run_init(tmp_path).stdout.split())
     for part in (
         "cluster cluster-127.0.0.1;",
         "guessed `distribution: kubeadm`",
         "chose `volumes: none`",
         "left out d1",
     ):
-        assert part in shown
+        assert part in output
     assert load_inventory(tmp_path / "orchestrator.yml").cluster == "cluster-127.0.0.1"
-    document = json.loads(init(tmp_path, "-o", "prod.yml", "--distribution", "systemd", "--json").stdout)
+    document = json.loads(run_init(tmp_path, "-o", "prod.yml", "--distribution", "systemd", "--json").stdout)
     assert (document["cluster"], document["distribution"], document["distribution_guessed"]) == (
         "prod",
         "systemd",
         False,
     )
     (tmp_path / "hosts").write_text("[masters]\nm1 ansible_host=127.0.0.256\n", "utf-8-sig")
-    refused = init(tmp_path, "-o", "bad.yml")
+    refused = run_init(tmp_path, "-o", "bad.yml")
     assert (refused.returncode, (tmp_path / "bad.yml").exists()) == (64, False)
     assert "masters.hosts.m1.address" in refused.stderr

@@ -1,4 +1,4 @@
-"""Tasks in other processes: answers, ends and interruptions, with real processes."""
+"""Tasks in real child processes: results, crashes, timeouts and cancellation."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ def crash(text: str) -> str:
 
 
 def hang(text: str) -> str:
-    """Say when it has begun, and what it does when it is interrupted."""
+    """Sleep, and record the start and the cleanup in the file at the path ``text``."""
     Path(text).write_text("begun")
     try:
         time.sleep(WITHIN_S)
@@ -36,22 +36,22 @@ def hang(text: str) -> str:
     return text
 
 
-def number(text: str) -> str:
-    """The number of this process, or its end."""
+def pid_or_crash(text: str) -> str:
+    """Return the pid of this process, or crash if ``text`` is "crash"."""
     return crash(text) if text == "crash" else str(os.getpid())
 
 
-async def do_one(work: Callable[[str], str], task: str, limit_s: float) -> str:
+async def run_task(work: Callable[[str], str], task: str, limit_s: float) -> str:
     async with LocalProcesses(work) as processes:
         return await processes.do(task, limit_s)
 
 
-async def test_answer_comes_back() -> None:
-    assert (await do_one(shout, "hello", WITHIN_S)).startswith("HELLO xxx")
+async def test_result_is_returned() -> None:
+    assert (await run_task(shout, "hello", WITHIN_S)).startswith("HELLO xxx")
 
 
-async def test_killed_process_is_told_and_replaced() -> None:
-    async with LocalProcesses(number) as processes:
+async def test_killed_process_is_reported_and_replaced() -> None:
+    async with LocalProcesses(pid_or_crash) as processes:
         first = await processes.do("one", WITHIN_S)
         assert await processes.do("two", WITHIN_S) == first
         with pytest.raises(LostWorkError, match="without an answer"):
@@ -59,23 +59,23 @@ async def test_killed_process_is_told_and_replaced() -> None:
         assert await processes.do("three", WITHIN_S) != first
 
 
-async def test_tasks_at_the_same_time_have_processes_of_their_own() -> None:
-    async with LocalProcesses(number) as processes:
-        found = await asyncio.gather(*(processes.do("one", WITHIN_S) for _ in range(3)))
-    assert len(set(found)) == 3
-    for process in found:
+async def test_concurrent_tasks_run_in_separate_processes() -> None:
+    async with LocalProcesses(pid_or_crash) as processes:
+        pids = await asyncio.gather(*(processes.do("one", WITHIN_S) for _ in range(3)))
+    assert len(set(pids)) == 3
+    for pid in pids:
         with pytest.raises(ProcessLookupError):
-            os.kill(int(process), 0)
+            os.kill(int(pid), 0)
 
 
-async def test_after_the_limit_it_may_clean_up(tmp_path: Path) -> None:
+async def test_timed_out_task_can_clean_up(tmp_path: Path) -> None:
     with pytest.raises(TimeoutError):
-        await do_one(hang, str(tmp_path / "state"), 3)
+        await run_task(hang, str(tmp_path / "state"), 3)
     assert (tmp_path / "state").read_text() == "cleaned up"
 
 
-async def test_cancelled_work_may_clean_up(tmp_path: Path) -> None:
-    task = asyncio.create_task(do_one(hang, str(tmp_path / "state"), WITHIN_S))
+async def test_cancelled_task_can_clean_up(tmp_path: Path) -> None:
+    task = asyncio.create_task(run_task(hang, str(tmp_path / "state"), WITHIN_S))
     while not (tmp_path / "state").exists():
         await asyncio.sleep(0.05)
     task.cancel()
@@ -84,9 +84,9 @@ async def test_cancelled_work_may_clean_up(tmp_path: Path) -> None:
     assert (tmp_path / "state").read_text() == "cleaned up"
 
 
-def test_work_ends_if_its_parent_is_killed(tmp_path: Path) -> None:
+def test_task_stops_if_parent_is_killed(tmp_path: Path) -> None:
     state = tmp_path / "state"
-    text = f"import asyncio, {__name__} as it; asyncio.run(it.do_one(it.hang, {str(state)!r}, 60))"
+    text = f"import asyncio, {__name__} as test; asyncio.run(test.run_task(test.hang, {str(state)!r}, 60))"
     with started([sys.executable, "-c", text]) as parent:
         wait_until(lambda: state.exists() and state.read_text() == "begun")
         parent.kill()

@@ -1,4 +1,4 @@
-"""Snapshots that are compressed or in an archive."""
+"""Snapshots that are compressed or inside an archive."""
 
 from __future__ import annotations
 
@@ -26,40 +26,40 @@ from orchestrator.errors import UsageError
 SNAPSHOT = (Path(__file__).parents[2] / "fuzz/corpus/kubernetes.db").read_bytes()
 
 
-def tar(mode: str, **files: bytes) -> bytes:
-    made = io.BytesIO()
-    with tarfile.open(fileobj=made, mode=mode) as archive:  # type: ignore[call-overload]
+def make_tar(mode: str, **files: bytes) -> bytes:
+    buffer = io.BytesIO()
+    with tarfile.open(fileobj=buffer, mode=mode) as archive:  # type: ignore[call-overload]
         for name, content in files.items():
             entry = tarfile.TarInfo(f"./{name}")
             entry.size = len(content)
             archive.addfile(entry, io.BytesIO(content))
-    return made.getvalue()
+    return buffer.getvalue()
 
 
-def zipped(**files: bytes) -> bytes:
-    made = io.BytesIO()
-    with zipfile.ZipFile(made, "w", zipfile.ZIP_DEFLATED) as archive:
+def make_zip(**files: bytes) -> bytes:
+    buffer = io.BytesIO()
+    with zipfile.ZipFile(buffer, "w", zipfile.ZIP_DEFLATED) as archive:
         for name, content in files.items():
             archive.writestr(name, content)
-    return made.getvalue()
+    return buffer.getvalue()
 
 
 def with_password(archive: bytes) -> bytes:
-    """The same, marked as encrypted in both places (PKWARE, APPNOTE.TXT, general purpose bit 0)."""
+    """Mark a zip archive as encrypted in both headers (PKWARE, APPNOTE.TXT, general purpose bit 0)."""
     marked = bytearray(archive)
     marked[6] |= 1
     marked[archive.rindex(b"PK\x01\x02") + 8] |= 1
     return bytes(marked)
 
 
-def long_name() -> bytes:
-    """An archive of a few kilobytes, whose reader needs 100 MB for one name."""
+def archive_with_long_name() -> bytes:
+    """Return a small archive with one file name that takes 100 MB to read."""
     entry = tarfile.TarInfo("././@LongLink")
     entry.type, entry.size = tarfile.GNUTYPE_LONGNAME, 100 << 20
     return gzip.compress(entry.tobuf() + bytes(entry.size + 1024))
 
 
-def packings() -> dict[str, Callable[[bytes], bytes]]:
+def compressors() -> dict[str, Callable[[bytes], bytes]]:
     return {
         "gzip": gzip.compress,
         "zstd": zstd.compress,
@@ -69,67 +69,67 @@ def packings() -> dict[str, Callable[[bytes], bytes]]:
         "zstd with a comment": lambda content: b"\x5f\x2a\x4d\x18\x02\0\0\0hi" + zstd.compress(content),
         "bzip2": bz2.compress,
         "xz": lzma.compress,
-        "zip": lambda content: zipped(snapshot=content, notes=b"of Tuesday"),
-        "tar": lambda content: tar("w", facts=b"{}", snapshot=content),
-        "tar.gz": lambda content: tar("w:gz", snapshot=content),
-        "zip in gzip": lambda content: gzip.compress(zipped(snapshot=content)),
+        "zip": lambda content: make_zip(snapshot=content, notes=b"of Tuesday"),
+        "tar": lambda content: make_tar("w", facts=b"{}", snapshot=content),
+        "tar.gz": lambda content: make_tar("w:gz", snapshot=content),
+        "zip in gzip": lambda content: gzip.compress(make_zip(snapshot=content)),
         "gzip in gzip": lambda content: gzip.compress(gzip.compress(content)),
-        "gzip in tar": lambda content: tar("w", snapshot=gzip.compress(content)),
+        "gzip in tar": lambda content: make_tar("w", snapshot=gzip.compress(content)),
     }
 
 
-@pytest.mark.parametrize("kind", packings())
-def test_snapshot_is_found_however_it_is_packed(kind: str, tmp_path: Path) -> None:
+@pytest.mark.parametrize("kind", compressors())
+def test_snapshot_is_extracted_from_every_format(kind: str, tmp_path: Path) -> None:
     file, part = tmp_path / "backup.db", tmp_path / "part"
-    file.write_bytes(packings()[kind](SNAPSHOT))
+    file.write_bytes(compressors()[kind](SNAPSHOT))
     assert not is_plain(str(file))
     unpack(file, part, "backup.db")
     assert part.read_bytes() == SNAPSHOT
 
 
-def test_plain_snapshot_is_read_where_it_is(tmp_path: Path) -> None:
+def test_plain_snapshot_is_read_in_place(tmp_path: Path) -> None:
     file = tmp_path / "backup.zip"
     file.write_bytes(SNAPSHOT)
     assert is_plain(str(file))
-    assert is_plain(str(tmp_path / "missing.db")), "whoever opens it says that it is missing"
+    assert is_plain(str(tmp_path / "missing.db")), "the caller reports a missing file when opening it"
 
 
 @pytest.mark.parametrize(
-    ("content", "why"),
+    ("content", "reason"),
     [
-        (zipped(a=SNAPSHOT, b=SNAPSHOT), "contains several snapshots, among them b"),
-        (zipped(notes=b"of Tuesday"), "contains no etcd snapshot"),
+        (make_zip(a=SNAPSHOT, b=SNAPSHOT), "contains several snapshots, among them b"),
+        (make_zip(notes=b"of Tuesday"), "contains no etcd snapshot"),
         (gzip.compress(SNAPSHOT)[:-100], "cannot be unpacked"),
         (zstd.compress(SNAPSHOT)[:-200], "cannot be unpacked"),
-        (zipped(a=SNAPSHOT)[:-300], "cannot be unpacked"),
-        (zipped(**{"a/../../b": SNAPSHOT}), "cannot be unpacked: the path 'a/../../b' in it leads out of it"),
-        (with_password(zipped(a=SNAPSHOT)), "cannot be unpacked: .*password"),
-        (reduce(lambda made, _: gzip.compress(made), range(9), SNAPSHOT), "cannot be unpacked: it is packed more than"),
-        (long_name(), "cannot be unpacked: a name in it, or its list of files, is too long"),
+        (make_zip(a=SNAPSHOT)[:-300], "cannot be unpacked"),
+        (make_zip(**{"a/../../b": SNAPSHOT}), "cannot be unpacked: the path 'a/../../b' in it leads out of it"),
+        (with_password(make_zip(a=SNAPSHOT)), "cannot be unpacked: .*password"),
+        (reduce(lambda data, _: gzip.compress(data), range(9), SNAPSHOT), "cannot be unpacked: it is packed more than"),
+        (archive_with_long_name(), "cannot be unpacked: a name in it, or its list of files, is too long"),
     ],
     ids=["two", "none", "gzip", "zstd", "zip", "out", "password", "layers", "memory"],
 )
-def test_what_cannot_be_unpacked_is_named(content: bytes, why: str, tmp_path: Path) -> None:
+def test_extraction_error_gives_reason(content: bytes, reason: str, tmp_path: Path) -> None:
     file = tmp_path / "backup"
     file.write_bytes(content)
-    with pytest.raises(UsageError, match=f"^x {why}"):
+    with pytest.raises(UsageError, match=f"^x {reason}"):
         unpack(file, tmp_path / "part", "x")
 
 
-def test_archive_that_unpacks_to_too_much_is_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_decompression_bomb_is_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(packed, "_BYTES_MAX", 4096)
     (tmp_path / "bomb").write_bytes(gzip.compress(SNAPSHOT))
     with pytest.raises(UsageError, match="unpacks to more than"):
         unpack(tmp_path / "bomb", tmp_path / "part", "bomb")
 
 
-@pytest.mark.parametrize(("compression", "ending"), [("zstd", ".zst"), ("gzip", ".gz")])
-def test_backup_is_compressed_in_place(compression: str, ending: str, tmp_path: Path) -> None:
+@pytest.mark.parametrize(("compression", "suffix"), [("zstd", ".zst"), ("gzip", ".gz")])
+def test_backup_is_compressed_in_place(compression: str, suffix: str, tmp_path: Path) -> None:
     part = tmp_path / "part"
     part.write_bytes(SNAPSHOT)
-    made = pack(part, packing_of(compression, []))
-    assert (made.ending, made.size_bytes) == (ending, part.stat().st_size)
-    assert made.sha256 == hashlib.sha256(part.read_bytes()).hexdigest()
+    compressed = pack(part, packing_of(compression, []))
+    assert (compressed.ending, compressed.size_bytes) == (suffix, part.stat().st_size)
+    assert compressed.sha256 == hashlib.sha256(part.read_bytes()).hexdigest()
     assert (list(tmp_path.iterdir()), part.stat().st_mode & 0o777) == ([part], 0o600)
     unpack(part, tmp_path / "unpacked", "backup")
     assert (tmp_path / "unpacked").read_bytes() == SNAPSHOT
@@ -137,22 +137,22 @@ def test_backup_is_compressed_in_place(compression: str, ending: str, tmp_path: 
         packing_of("lzw", [])
 
 
-@pytest.mark.parametrize("start", [b"-----BEGIN PGP MESSAGE-----", b"Salted__1234", b"SQLite format 3\0"])
-def test_other_files_are_named_for_what_they_are(start: bytes, tmp_path: Path) -> None:
-    (tmp_path / "backup.db").write_bytes(start + bytes(100))
+@pytest.mark.parametrize("magic", [b"-----BEGIN PGP MESSAGE-----", b"Salted__1234", b"SQLite format 3\0"])
+def test_unsupported_file_type_is_identified(magic: bytes, tmp_path: Path) -> None:
+    (tmp_path / "backup.db").write_bytes(magic + bytes(100))
     with pytest.raises(UsageError, match=r"is encrypted|is an SQLite database"):
         is_plain(str(tmp_path / "backup.db"))
 
 
 @pytest.mark.parametrize("content", [SNAPSHOT, gzip.compress(SNAPSHOT)], ids=["plain", "packed"])
-def test_snapshot_comes_from_standard_input(content: bytes) -> None:
+def test_snapshot_is_read_from_stdin(content: bytes) -> None:
     argv = [sys.executable, "-m", "orchestrator", "snapshot", "inspect", "-"]
-    ended = subprocess.run(argv, input=content, capture_output=True, check=False)
-    assert ended.returncode == 0, ended.stderr.decode()
-    assert b"revision" in ended.stdout
+    result = subprocess.run(argv, input=content, capture_output=True, check=False)
+    assert result.returncode == 0, result.stderr.decode()
+    assert b"revision" in result.stdout
 
 
-def test_binary_openpgp_message_is_named(tmp_path: Path) -> None:
+def test_binary_openpgp_message_is_identified(tmp_path: Path) -> None:
     path = tmp_path / "backup.db.gpg"
     path.write_bytes(b"\x8c\x0d\x04\x09" + bytes(60))
     with pytest.raises(UsageError, match="gpg --decrypt"):

@@ -1,4 +1,4 @@
-"""The operator's own program and addresses are told of the end, and cannot change it."""
+"""The operator's executable and URLs are notified when a run ends. A failed notification does not fail the run."""
 
 from __future__ import annotations
 
@@ -20,54 +20,54 @@ from orchestrator.ports import Connections, Reporter
 from tests.support.builders import inventory
 
 
-class Notes:
-    """A reporter that keeps what it is told."""
+class RecordingReporter:
+    """A reporter that records its notes."""
 
     def __init__(self) -> None:
-        self.told: list[str] = []
+        self.notes: list[str] = []
 
     def note(self, text: str) -> None:
-        self.told.append(text)
+        self.notes.append(text)
 
 
-def cluster_with(argv: tuple[str, ...] | None, notes: Notes) -> Cluster:
+def cluster_with(argv: tuple[str, ...] | None, reporter: RecordingReporter) -> Cluster:
     declared = inventory()
     policies = declared.policies.model_copy(update={"notify": argv})
     with_program = declared.model_copy(update={"policies": policies})
-    return Cluster(with_program, KUBLR, {}, Connections(), SystemClock(), cast(Reporter, notes))
+    return Cluster(with_program, KUBLR, {}, Connections(), SystemClock(), cast(Reporter, reporter))
 
 
-async def test_the_program_gets_the_report(tmp_path: Path) -> None:
-    page, told = tmp_path / "report.html", tmp_path / "told"
+async def test_notify_executable_receives_report(tmp_path: Path) -> None:
+    page, received = tmp_path / "report.html", tmp_path / "told"
     (tmp_path / "report.json").write_text("{}")
-    program = ("/bin/sh", "-c", f'cp "$ORCHESTRATOR_REPORT" {told}')
-    await notify(cluster_with(program, Notes()), page)
-    assert told.read_text() == "{}"
+    program = ("/bin/sh", "-c", f'cp "$ORCHESTRATOR_REPORT" {received}')
+    await notify(cluster_with(program, RecordingReporter()), page)
+    assert received.read_text() == "{}"
 
 
-async def test_a_program_that_fails_is_told(tmp_path: Path) -> None:
-    notes = Notes()
-    await notify(cluster_with(("/nowhere/tell",), notes), tmp_path / "report.html")
-    assert notes.told[-1] == "/nowhere/tell failed: cannot start /nowhere/tell: No such file or directory"
+async def test_failing_notify_executable_is_reported(tmp_path: Path) -> None:
+    reporter = RecordingReporter()
+    await notify(cluster_with(("/nowhere/tell",), reporter), tmp_path / "report.html")
+    assert reporter.notes[-1] == "/nowhere/tell failed: cannot start /nowhere/tell: No such file or directory"
 
 
-async def test_without_a_policy_nothing_runs(tmp_path: Path) -> None:
-    notes = Notes()
-    await notify(cluster_with(None, notes), tmp_path / "report.html")
-    assert notes.told == []
+async def test_nothing_runs_without_notify_policy(tmp_path: Path) -> None:
+    reporter = RecordingReporter()
+    await notify(cluster_with(None, reporter), tmp_path / "report.html")
+    assert reporter.notes == []
 
 
 REPORT = {"title": "Restore of prod-1", "sentence": "COMPLETE", "is_complete": True}
 
 
 @pytest.fixture
-def told() -> Iterator[tuple[str, list[Any]]]:
-    """A web server's address without its scheme, and the JSON that it is sent."""
-    found: list[Any] = []
+def webhook() -> Iterator[tuple[str, list[Any]]]:
+    """A web server's host:port, and the list of JSON bodies that it receives."""
+    received: list[Any] = []
 
     class Handler(BaseHTTPRequestHandler):
         def do_POST(self) -> None:
-            found.append(json.loads(self.rfile.read(int(self.headers["Content-Length"]))))
+            received.append(json.loads(self.rfile.read(int(self.headers["Content-Length"]))))
             self.send_response(int(self.path[1:]) if self.path[1:].isdigit() else 404 if self.path == "/gone" else 200)
             self.send_header("Location", "/login")
             self.end_headers()
@@ -80,32 +80,36 @@ def told() -> Iterator[tuple[str, list[Any]]]:
 
     with HTTPServer(("127.0.0.1", 0), Handler) as server:
         Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
-        yield f"127.0.0.1:{server.server_port}", found
+        yield f"127.0.0.1:{server.server_port}", received
         server.shutdown()
 
 
-async def tell(folder: Path, monkeypatch: pytest.MonkeyPatch, addresses: str) -> list[str]:
-    """Tell these addresses; return the notes."""
-    (folder / "report.json").write_text(json.dumps(REPORT))
+async def notify_addresses(directory: Path, monkeypatch: pytest.MonkeyPatch, addresses: str) -> list[str]:
+    """Notify the addresses and return the reporter's notes."""
+    (directory / "report.json").write_text(json.dumps(REPORT))
     monkeypatch.setenv(ADDRESS, addresses)
-    notes = Notes()
-    await notify(cluster_with(None, notes), folder / "report.html")
-    return notes.told
+    reporter = RecordingReporter()
+    await notify(cluster_with(None, reporter), directory / "report.html")
+    return reporter.notes
 
 
-async def test_addresses_are_told(told: tuple[str, list[Any]], tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """One gets the report, the other one apprise's own message."""
-    where, found = told
-    assert await tell(tmp_path, monkeypatch, f"http://{where}/hook json://{where}/") == []
-    assert found[0] == REPORT
-    assert (found[1]["title"], found[1]["message"]) == (REPORT["title"], REPORT["sentence"])
-
-
-async def test_an_address_that_fails_is_told_without_its_password(
-    told: tuple[str, list[Any]], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+async def test_every_address_is_notified(
+    webhook: tuple[str, list[Any]], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    where, _ = told
-    notes = await tell(tmp_path, monkeypatch, f"http://{where}/gone nonsense://s3cret http://127.0.0.1:1/s3cret")
+    """An http:// address receives the report; a json:// address receives apprise's own message format."""
+    address, received = webhook
+    assert await notify_addresses(tmp_path, monkeypatch, f"http://{address}/hook json://{address}/") == []
+    assert received[0] == REPORT
+    assert (received[1]["title"], received[1]["message"]) == (REPORT["title"], REPORT["sentence"])
+
+
+async def test_failing_address_is_reported_without_its_password(
+    webhook: tuple[str, list[Any]], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    address, _ = webhook
+    notes = await notify_addresses(
+        tmp_path, monkeypatch, f"http://{address}/gone nonsense://s3cret http://127.0.0.1:1/s3cret"
+    )
     assert [note.partition(" was not told: ")[2] for note in notes] == [
         "Not Found",
         "apprise does not know such an address",
@@ -115,16 +119,16 @@ async def test_an_address_that_fails_is_told_without_its_password(
 
 
 @pytest.mark.parametrize("status", [301, 302, 303, 307, 308])
-def test_a_redirect_is_no_delivery(told: tuple[str, list[Any]], status: int) -> None:
-    where, _ = told
-    assert send(f"http://{where}/{status}", REPORT) == f"it redirects (HTTP {status}): use the final address"
-    assert send(f"json://{where}/{status}", REPORT) == "it was not accepted"
+def test_redirect_counts_as_failed_delivery(webhook: tuple[str, list[Any]], status: int) -> None:
+    address, _ = webhook
+    assert send(f"http://{address}/{status}", REPORT) == f"it redirects (HTTP {status}): use the final address"
+    assert send(f"json://{address}/{status}", REPORT) == "it was not accepted"
 
 
 @pytest.mark.parametrize(("form", "escaped"), [("html", "&lt;b&gt;"), ("markdown", r"\[x\]")])
-def test_text_of_hosts_stays_text(told: tuple[str, list[Any]], form: str, escaped: str) -> None:
-    """Mails have the format html."""
-    where, found = told
-    assert send(f"json://{where}/?format={form}", {**REPORT, "sentence": "<b>disk</b> [x](y)"}) == ""
-    assert escaped in found[0]["message"]
-    assert "<b>" not in found[0]["message"]
+def test_markup_from_hosts_is_escaped(webhook: tuple[str, list[Any]], form: str, escaped: str) -> None:
+    """The html format is the one that emails use."""
+    address, received = webhook
+    assert send(f"json://{address}/?format={form}", {**REPORT, "sentence": "<b>disk</b> [x](y)"}) == ""
+    assert escaped in received[0]["message"]
+    assert "<b>" not in received[0]["message"]

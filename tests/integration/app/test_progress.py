@@ -1,4 +1,4 @@
-"""Whatever reads a whole snapshot shows how far it has come."""
+"""Reading a whole snapshot reports progress."""
 
 from __future__ import annotations
 
@@ -9,16 +9,16 @@ from orchestrator.app.objects import open_store
 from tests.support.snapshots import make_snapshot
 
 
-class Shares(QuietReporter):
+class ProgressRecorder(QuietReporter):
     def __init__(self) -> None:
-        self.done: list[float] = []
+        self.fractions: list[float] = []
 
     def moved(self, host: str, done_bytes: int, total_bytes: int) -> None:
-        self.done.append(done_bytes / total_bytes)
+        self.fractions.append(done_bytes / total_bytes)
 
 
-def test_finding_objects_shows_progress(tmp_path: Path) -> None:
-    shares = Shares()
-    open_store(make_snapshot(tmp_path, keys=2000, value_bytes=1024), shares)
-    assert shares.done == sorted(set(shares.done))
-    assert 0 < shares.done[-2] < shares.done[-1] == 1
+def test_indexing_objects_reports_progress(tmp_path: Path) -> None:
+    progress = ProgressRecorder()
+    open_store(make_snapshot(tmp_path, keys=2000, value_bytes=1024), progress)
+    assert progress.fractions == sorted(set(progress.fractions))
+    assert 0 < progress.fractions[-2] < progress.fractions[-1] == 1

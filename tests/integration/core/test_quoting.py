@@ -1,4 +1,4 @@
-"""A real shell reads back what the product has quoted."""
+"""A real shell parses a quoted word back to the original."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from orchestrator.core.text import quoted
     "word",
     ["plain", "two words", "it's", "a\nb\tc", "o'clock\n", "back\\slash\n", "é\n", "\x7f\u202e", "", "$HOME `x`"],
 )
-def test_quoted_is_what_a_shell_reads_back(word: str) -> None:
+def test_quoted_word_round_trips_through_shell(word: str) -> None:
     line = f"printf %s {quoted((word,))}"
     assert subprocess.run(["bash", "-c", line], capture_output=True, check=True).stdout.decode() == word
     assert quoted((word,)).isprintable()

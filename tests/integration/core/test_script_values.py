@@ -1,4 +1,4 @@
-"""A script's values stay data in a real shell."""
+"""A real shell does not interpret the values passed to a script."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from orchestrator.core.model.header import assignments
 
 
 @pytest.mark.parametrize("value", ["a b", "$(id)", "`id`", "it's", 'a"b', "a\nb", "*", "", "~", "-n"])
-def test_value_stays_data(value: str) -> None:
+def test_value_is_not_interpreted(value: str) -> None:
     text = assignments({"x": value})
-    ended = subprocess.run(["sh", "-c", f'{text}printf %s "$x"'], capture_output=True, text=True, check=True)
-    assert ended.stdout == value
+    result = subprocess.run(["sh", "-c", f'{text}printf %s "$x"'], capture_output=True, text=True, check=True)
+    assert result.stdout == value

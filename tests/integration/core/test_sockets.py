@@ -1,4 +1,4 @@
-"""The socket patterns match what the kernel writes about real sockets."""
+"""The socket patterns match the kernel's /proc/net/tcp entries for real sockets."""
 
 from __future__ import annotations
 
@@ -11,9 +11,11 @@ import pytest
 from orchestrator.core.hosts.sockets import socket_pattern
 
 
-def listens(family: socket.AddressFamily, address: str, pattern_for: tuple[str, int | None]) -> bool:
-    """Whether the pattern for ``pattern_for`` (address, port; None: the right one) finds a socket that really
-    listens on ``address``."""
+def pattern_matches(family: socket.AddressFamily, address: str, pattern_for: tuple[str, int | None]) -> bool:
+    """Listen on ``address`` and return whether the pattern finds the socket.
+
+    ``pattern_for`` is the address and port to build the pattern for. A port of None means the socket's actual port.
+    """
     with socket.socket(family, socket.SOCK_STREAM) as listening:
         if family == socket.AF_INET6:
             listening.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, int(address != "::"))
@@ -26,32 +28,33 @@ def listens(family: socket.AddressFamily, address: str, pattern_for: tuple[str, 
 
 
 @pytest.mark.parametrize(
-    ("address", "asked"),
+    ("address", "queried"),
     [
         ("127.0.0.1", "127.0.0.1"),
         ("127.0.0.42", "127.0.0.42"),
-        ("0.0.0.0", "10.20.0.11"),  # all addresses are this one, too
+        ("0.0.0.0", "10.20.0.11"),  # the wildcard address includes every address
     ],
 )
-def test_a_real_listening_socket_is_found(address: str, asked: str) -> None:
-    assert listens(socket.AF_INET, address, (asked, None))
-    assert not listens(socket.AF_INET, address, (asked, 1))
+def test_pattern_matches_listening_socket(address: str, queried: str) -> None:
+    assert pattern_matches(socket.AF_INET, address, (queried, None))
+    assert not pattern_matches(socket.AF_INET, address, (queried, 1))
 
 
-def test_a_socket_of_another_address_is_none_of_ours() -> None:
-    assert not listens(socket.AF_INET, "127.0.0.42", ("127.0.0.1", None))
+def test_pattern_ignores_socket_on_other_address() -> None:
+    assert not pattern_matches(socket.AF_INET, "127.0.0.42", ("127.0.0.1", None))
 
 
 @pytest.mark.parametrize(
-    ("address", "asked"), [("::1", "::1"), ("::", "fd00::11"), ("::", "10.20.0.11"), ("::ffff:127.0.0.1", "127.0.0.1")]
+    ("address", "queried"),
+    [("::1", "::1"), ("::", "fd00::11"), ("::", "10.20.0.11"), ("::ffff:127.0.0.1", "127.0.0.1")],
 )
-def test_a_real_ipv6_socket_is_found(address: str, asked: str) -> None:
+def test_pattern_matches_ipv6_socket(address: str, queried: str) -> None:
     if address.startswith("::ffff:"):
         with socket.socket(socket.AF_INET6, socket.SOCK_STREAM) as listening:
             listening.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 0)
             listening.bind((address, 0))
             listening.listen()
-            pattern = socket_pattern(frozenset((asked,)), (listening.getsockname()[1],))
+            pattern = socket_pattern(frozenset((queried,)), (listening.getsockname()[1],))
             assert re.search(f": ({pattern}) ", Path("/proc/net/tcp6").read_text())
     else:
-        assert listens(socket.AF_INET6, address, (asked, None))
+        assert pattern_matches(socket.AF_INET6, address, (queried, None))

@@ -1,4 +1,4 @@
-"""One snapshot with a history, for tests that need any snapshot; etcd's programs, for tests that need every version."""
+"""Shared fixtures: one general-purpose snapshot, and the binaries of each etcd version."""
 
 from pathlib import Path
 
@@ -12,8 +12,8 @@ KEYS, VALUE_BYTES = 600, 2500
 @pytest.fixture(scope="package")
 def snapshot_path(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """KEYS keys, with branch pages, overflow pages, superseded entries, tombstones and a compaction."""
-    folder = tmp_path_factory.mktemp("snapshot")
-    return snapshots.make_snapshot(folder, keys=KEYS, value_bytes=VALUE_BYTES)
+    directory = tmp_path_factory.mktemp("snapshot")
+    return snapshots.make_snapshot(directory, keys=KEYS, value_bytes=VALUE_BYTES)
 
 
 @pytest.fixture(scope="package", params=[snapshots.OWN_VERSION, *snapshots.VERSIONS])
@@ -24,5 +24,5 @@ def version(request: pytest.FixtureRequest) -> str:
 
 @pytest.fixture(scope="package")
 def tools(version: str) -> snapshots.Tools:
-    """The programs of that version."""
+    """The etcd binaries of the current `version`."""
     return snapshots.tools_of(version)

@@ -1,4 +1,4 @@
-"""etcd's own figures for a snapshot: equal to those of its tools, from 3.4 to 3.7."""
+"""The statistics read from a snapshot equal those that etcd's tools report, from 3.4 to 3.7."""
 
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -18,8 +18,8 @@ BUMP = 1_000_000_000
 
 
 @pytest.fixture(scope="module")
-def able(version: str) -> Tools:
-    """Programs that can bump the revision: those of this version, or else the oldest that can."""
+def bump_tools(version: str) -> Tools:
+    """Binaries that can bump the revision: this version's if they can, otherwise the oldest that can."""
     return snapshots.tools_of(max(version, "3.5.16"))
 
 
@@ -27,17 +27,17 @@ def able(version: str) -> Tools:
 class Sample:
     version: str
     path: Path
-    said: str
-    found: Reading
+    hash_response: str
+    reading: Reading
     details: Details
 
     @property
     def facts(self) -> SnapshotFacts:
-        return self.found.facts
+        return self.reading.facts
 
 
 def empty_store(member: Member) -> None:
-    """A store without any writes."""
+    """Leave the store without any writes."""
 
 
 def one_key(member: Member) -> None:
@@ -45,7 +45,7 @@ def one_key(member: Member) -> None:
 
 
 def used_store(member: Member) -> None:
-    """Leases, users, large and deleted values, and a compaction in the middle."""
+    """Write leases, users, and large and deleted values, with a compaction in the middle."""
     for number in (7, 8):
         call(member, "lease/grant", {"TTL": 3600, "ID": number})
     for index in range(300):
@@ -63,18 +63,18 @@ def used_store(member: Member) -> None:
 def sample(
     request: pytest.FixtureRequest, version: str, tools: Tools, tmp_path_factory: pytest.TempPathFactory
 ) -> Iterator[Sample]:
-    folder = tmp_path_factory.mktemp("sample")
+    directory = tmp_path_factory.mktemp("sample")
     (member,) = snapshots.members("m1")
-    with snapshots.running(member, folder / "data", tools=tools):
+    with snapshots.running(member, directory / "data", tools=tools):
         call(member, "maintenance/status", {})  # waits for a leader
         request.param(member)
-        path = snapshots.save(member, folder / "snapshot.db", tools)
-        said = snapshots.hash_kv(member).body
-    found = read_snapshot(memoryview(path.read_bytes()))
-    yield Sample(version, path, said, found, read_details(found.database, found.keys))
+        path = snapshots.save(member, directory / "snapshot.db", tools)
+        hash_response = snapshots.hash_kv(member).body
+    reading = read_snapshot(memoryview(path.read_bytes()))
+    yield Sample(version, path, hash_response, reading, read_details(reading.database, reading.keys))
 
 
-def test_figures_equal_etcd_tool(sample: Sample, tools: Tools) -> None:
+def test_statistics_equal_snapshot_status(sample: Sample, tools: Tools) -> None:
     status = snapshots.status(sample.path, tools)
     assert sample.details.status_hash == status["hash"]
     assert sample.details.total_size_bytes == status["totalSize"]
@@ -84,33 +84,33 @@ def test_figures_equal_etcd_tool(sample: Sample, tools: Tools) -> None:
     assert sample.facts.last_entry_revision == status["revision"]
 
 
-def test_hash_kv_equals_members_answer(sample: Sample) -> None:
-    assert f'"hash":{sample.facts.hash_kv}' in sample.said
+def test_hash_kv_equals_member_response(sample: Sample) -> None:
+    assert f'"hash":{sample.facts.hash_kv}' in sample.hash_response
 
 
-def test_sample_is_whole(sample: Sample) -> None:
-    found = verify(memoryview(sample.path.read_bytes()))
-    assert found.damages == ()
-    assert found.is_whole
+def test_sample_passes_verification(sample: Sample) -> None:
+    report = verify(memoryview(sample.path.read_bytes()))
+    assert report.damages == ()
+    assert report.is_whole
 
 
-def test_counts_of_leases_users_and_roles(sample: Sample) -> None:
+def test_leases_users_and_roles_are_counted(sample: Sample) -> None:
     details = sample.details
-    lived_in = "large" in sample.path.read_bytes().decode("latin-1")
-    assert (details.leases, details.users, details.roles) == ((2, 1, 1) if lived_in else (0, 0, 0))
+    is_used_store = "large" in sample.path.read_bytes().decode("latin-1")
+    assert (details.leases, details.users, details.roles) == ((2, 1, 1) if is_used_store else (0, 0, 0))
     assert not details.auth_enabled
 
 
 @pytest.mark.e2e
-def test_bumped_hash_equals_restored_members_answer(sample: Sample, able: Tools, tmp_path: Path) -> None:
+def test_bumped_hash_equals_restored_member_response(sample: Sample, bump_tools: Tools, tmp_path: Path) -> None:
     (member,) = snapshots.members("bumped")
     flags = (f"--bump-revision={BUMP}", "--mark-compacted")
-    snapshots.restore(sample.path, member, tmp_path / "data", "token", flags=flags, tools=able)
-    with snapshots.running(member, tmp_path / "data", tools=able):
-        said = parse_hash_kv(snapshots.hash_kv(member).body)
+    snapshots.restore(sample.path, member, tmp_path / "data", "token", flags=flags, tools=bump_tools)
+    with snapshots.running(member, tmp_path / "data", tools=bump_tools):
+        reported = parse_hash_kv(snapshots.hash_kv(member).body)
 
-    assert bumped(sample.found.keys, BUMP) == Bump(amount=BUMP, revision=said.revision, hash_kv=said.hash_kv)
-    assert said.revision == said.compacted_revision == sample.facts.last_entry_revision + BUMP
+    assert bumped(sample.reading.keys, BUMP) == Bump(amount=BUMP, revision=reported.revision, hash_kv=reported.hash_kv)
+    assert reported.revision == reported.compacted_revision == sample.facts.last_entry_revision + BUMP
     assert sample.facts.compacted_revision in (200, NEVER)
 
 
@@ -123,8 +123,8 @@ def test_enabled_authentication_is_detected(tmp_path: Path) -> None:
         call(member, "auth/enable", {})
         wait_for_flush(tmp_path)
         data = (tmp_path / "data/member/snap/db").read_bytes()
-    found = read_snapshot(memoryview(data), allow_unhashed=True)
-    assert read_details(found.database, found.keys).auth_enabled
+    reading = read_snapshot(memoryview(data), allow_unhashed=True)
+    assert read_details(reading.database, reading.keys).auth_enabled
 
 
 def wait_for_flush(tmp_path: Path) -> None:

@@ -1,4 +1,4 @@
-"""The pass over the live keys of snapshots that a real etcd has saved."""
+"""Scanning the live keys of snapshots saved by a real etcd."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ VALUES = {
 
 
 class Collector:
-    """Collects what the pass offers."""
+    """Records every key, value and revision that the scan yields."""
 
     def __init__(self) -> None:
         self.pairs: dict[str, bytes] = {}
@@ -36,7 +36,7 @@ class Collector:
         self.revisions.append(mod_revision)
 
 
-def test_newest_values_of_live_keys(tmp_path: Path) -> None:
+def test_scan_yields_newest_value_of_each_live_key(tmp_path: Path) -> None:
     (member,) = snapshots.members("one")
     with snapshots.running(member, tmp_path / "data"):
         for key in VALUES:
@@ -54,20 +54,20 @@ def test_newest_values_of_live_keys(tmp_path: Path) -> None:
 
 
 @given(st.binary(max_size=40))
-def test_hostile_entry_has_value_or_is_corrupt(entry: bytes) -> None:
-    for begun in (entry, b"\x0a\x01k" + entry, b"\x0a\x01k\x10\x02\x18\x02\x20\x01" + entry):
+def test_arbitrary_entry_yields_value_or_corrupt_error(entry: bytes) -> None:
+    for candidate in (entry, b"\x0a\x01k" + entry, b"\x0a\x01k\x10\x02\x18\x02\x20\x01" + entry):
         try:
-            assert live.value_of(memoryview(begun)) in begun
+            assert live.value_of(memoryview(candidate)) in candidate
         except CorruptError:
             continue
 
 
 @given(st.binary(min_size=1, max_size=300), st.binary(max_size=300), st.integers(1, (1 << 63) - 1))
-def test_value_is_the_one_of_the_general_reader(key: bytes, value: bytes, revision: int) -> None:
+def test_value_round_trips(key: bytes, value: bytes, revision: int) -> None:
     assert live.value_of(pair_of(key, value, revision)) == value
 
 
-def test_long_key_that_looks_like_a_value() -> None:
+def test_long_key_is_not_mistaken_for_value() -> None:
     key = b"\x2a\x01" * 100
     assert live.value_of(pair_of(key, b"value", 5)) == b"value"
 

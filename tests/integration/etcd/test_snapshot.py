@@ -1,4 +1,4 @@
-"""What is read from a snapshot, compared with what real etcd says about it, before and after a real restore."""
+"""The facts read from a snapshot match what real etcd reports, before and after a real restore."""
 
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
@@ -22,7 +22,7 @@ TOKEN = "fresh-token"
 
 
 def churned(member: Member) -> None:
-    """Deletions, a re-creation, keys and values of many sizes, and writes after the compaction."""
+    """Write deletions, a re-created key, keys and values of many sizes, and changes after a compaction."""
     for index in range(12):
         put(member, f"/registry/pods/{index}", b"first" * index)
     put(member, "/registry/large", b"x" * 50_000)
@@ -77,48 +77,49 @@ def with_an_alarm(member: Member) -> None:
     call(member, "maintenance/alarm", {"action": "ACTIVATE", "memberID": members[0]["ID"], "alarm": "NOSPACE"})
 
 
-def many(member: Member) -> None:
-    """Enough keys for branch pages."""
+def many_keys(member: Member) -> None:
+    """Write enough keys to create branch pages."""
     puts = (snapshots.put_operation(f"/registry/{index:05d}", b"v" * 200) for index in range(4000))
     snapshots.write_all(member, puts, 256)
 
 
 def empty(member: Member) -> None:
-    """A store without any writes."""
+    """Leave the store without any writes."""
 
 
 HISTORIES: tuple[Callable[[Member], None], ...] = (
     empty, churned, compacted_twice, compacted_on_a_tombstone, all_deleted, never_compacted, leased,
-    with_an_alarm, many,
+    with_an_alarm, many_keys,
 )  # fmt: skip
 
 
 @dataclass(frozen=True, slots=True)
 class Sample:
-    """A snapshot, what its member said when it was taken, and what is read from it."""
+    """A snapshot, what its member reported when it was saved, and the facts read from the file."""
 
     path: Path
-    said: HashKv
+    reported: HashKv
     live_keys: int
     facts: SnapshotFacts
-    earlier: dict[int, int]  # HashKV by revision
+    earlier_hashes: dict[int, int]  # HashKV by revision
 
 
 @pytest.fixture(scope="module", params=HISTORIES, ids=lambda history: history.__name__)
 def sample(request: pytest.FixtureRequest, tools: Tools, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Sample]:
-    folder = tmp_path_factory.mktemp(request.param.__name__)
+    directory = tmp_path_factory.mktemp(request.param.__name__)
     (member,) = snapshots.members("m1")
-    with snapshots.running(member, folder / "data", tools=tools):
+    with snapshots.running(member, directory / "data", tools=tools):
         call(member, "maintenance/status", {})  # waits for a leader
         request.param(member)
-        path = snapshots.save(member, folder / "snapshot.db")
-        said = parse_hash_kv(snapshots.hash_kv(member).body)
+        path = snapshots.save(member, directory / "snapshot.db")
+        reported = parse_hash_kv(snapshots.hash_kv(member).body)
         count = call(member, "kv/range", {"key": "AA==", "range_end": "AA==", "count_only": True}).get("count", 0)
-        first = max(said.compacted_revision, 1)
-        earlier = {
-            at: parse_hash_kv(snapshots.hash_kv(member, at).body).hash_kv for at in range(first + 1, said.revision)
+        first = max(reported.compacted_revision, 1)
+        earlier_hashes = {
+            revision: parse_hash_kv(snapshots.hash_kv(member, revision).body).hash_kv
+            for revision in range(first + 1, reported.revision)
         }
-    yield Sample(path, said, int(count), read_snapshot(memoryview(path.read_bytes())).facts, earlier)
+    yield Sample(path, reported, int(count), read_snapshot(memoryview(path.read_bytes())).facts, earlier_hashes)
 
 
 def test_counts_equal_etcdutl(sample: Sample) -> None:
@@ -130,34 +131,36 @@ def test_counts_equal_etcdutl(sample: Sample) -> None:
     assert facts.live_keys == sample.live_keys
 
 
-def test_hash_kv_equals_members_answer(sample: Sample) -> None:
+def test_hash_kv_equals_member_response(sample: Sample) -> None:
     facts = sample.facts
     assert (
         HashKv(revision=facts.revision, compacted_revision=facts.compacted_revision, hash_kv=facts.hash_kv)
-        == sample.said
+        == sample.reported
     )
 
 
-def test_hash_kv_at_earlier_revision_equals_members_answer(sample: Sample) -> None:
+def test_hash_kv_at_earlier_revision_equals_member_response(sample: Sample) -> None:
     database = read_snapshot(memoryview(sample.path.read_bytes())).database
     compacted = sample.facts.compacted_revision
-    assert {at: hash_kv_at(database, at, compacted) for at in sample.earlier} == sample.earlier
+    assert {
+        revision: hash_kv_at(database, revision, compacted) for revision in sample.earlier_hashes
+    } == sample.earlier_hashes
 
 
-def test_hash_kv_equals_restored_members_answer(sample: Sample, tools: Tools, tmp_path: Path) -> None:
+def test_hash_kv_equals_restored_member_response(sample: Sample, tools: Tools, tmp_path: Path) -> None:
     (member,) = snapshots.members("restored")
     snapshots.restore(sample.path, member, tmp_path / "data", TOKEN, tools=tools)
     with snapshots.running(member, tmp_path / "data", tools=tools):
-        assert parse_hash_kv(snapshots.hash_kv(member).body) == sample.said
+        assert parse_hash_kv(snapshots.hash_kv(member).body) == sample.reported
 
 
 def test_digest_hashes_file_and_checks_trailer_in_one_pass(sample: Sample) -> None:
     data = sample.path.read_bytes()
-    seen: list[int] = []
-    found = digest(memoryview(data), seen.append)
-    assert found.sha256 == sha256(data).hexdigest() == sample.facts.sha256
-    assert (found.hashed, found.intact) == (True, True)
-    assert seen[-1] == len(data) - 32
+    progress: list[int] = []
+    result = digest(memoryview(data), progress.append)
+    assert result.sha256 == sha256(data).hexdigest() == sample.facts.sha256
+    assert (result.hashed, result.intact) == (True, True)
+    assert progress[-1] == len(data) - 32
 
 
 def test_members_version_alarms_and_index_are_read(tmp_path: Path) -> None:
@@ -166,10 +169,10 @@ def test_members_version_alarms_and_index_are_read(tmp_path: Path) -> None:
         with_an_alarm(member)
         path = snapshots.save(member, tmp_path / "snapshot.db")
         status = call(member, "maintenance/status", {})
-        (said,) = parse_members(snapshots.request(member.peer_port, "GET", "/members").body)
+        (reported,) = parse_members(snapshots.request(member.peer_port, "GET", "/members").body)
     facts = read_snapshot(memoryview(path.read_bytes())).facts
-    assert facts.members == (SnapshotMember(id=said.id, name="etcd0", peer_urls=said.peer_urls),)
+    assert facts.members == (SnapshotMember(id=reported.id, name="etcd0", peer_urls=reported.peer_urls),)
     assert facts.cluster_version == "3.5.0"
-    assert facts.alarms == (f"NOSPACE on {said.id}",)
+    assert facts.alarms == (f"NOSPACE on {reported.id}",)
     assert (facts.term, facts.consistent_index) == (int(status["raftTerm"]), int(status["raftAppliedIndex"]))
     assert SnapshotFacts.model_validate_json(facts.model_dump_json()) == facts

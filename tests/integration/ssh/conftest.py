@@ -1,7 +1,7 @@
-"""The hosts on which the contract of Remote is tested.
+"""Fixtures for the contract tests of `Remote`.
 
-A `Site` is what the suite needs of an implementation besides the five verbs: more laptops, and failures. To test
-another implementation, add a factory to `SITES`.
+A `Site` provides what the tests need besides the five operations of `Remote`: extra connections and injected
+failures. To test another implementation, add a factory to `SITES`.
 """
 
 from __future__ import annotations
@@ -29,53 +29,53 @@ from tests.integration.ssh.sshd import Sshd, login_name
 
 TEXTS = read_templates()
 HASTE = Patience(connect_timeout_s=5, unanswered_s=15, keepalive_s=1, heartbeat_s=0.3, join_s=1)
-"""The same waits as in production, only shorter."""
+"""Like the production timeouts, but shorter."""
 
 
 class Site(Protocol):
-    """One host, seen by several laptops in turn or at once."""
+    """One host that several laptops connect to, in turn or concurrently."""
 
     @property
     def state(self) -> Path:
-        """The state folder on the host."""
+        """The state directory on the host."""
         ...
 
     @property
-    def folder(self) -> Path:
-        """A folder on the host for the acts' effects."""
+    def directory(self) -> Path:
+        """A directory on the host in which actions leave their effects."""
         ...
 
-    async def laptop(self) -> Remote:
+    async def connect(self) -> Remote:
         """Open another connection to the host."""
         ...
 
-    def cut(self) -> int:
+    def drop_connections(self) -> int:
         """Break all connections at once and return their number."""
         ...
 
     def kill_wrapper(self, step: str, attempt: str) -> None:
-        """Kill -9 the process that runs an act, and only that one."""
+        """Send SIGKILL to an action's wrapper process, but not to its children."""
         ...
 
 
 class SshSite:
-    """A host behind a real sshd. The tests run on that host, so its files are accessible."""
+    """A host behind a real sshd on this machine, so the tests can access its files directly."""
 
-    def __init__(self, server: Sshd, folder: Path, stack: AsyncExitStack) -> None:
-        self.state = folder / "state"
-        self.folder = folder
+    def __init__(self, server: Sshd, directory: Path, stack: AsyncExitStack) -> None:
+        self.state = directory / "state"
+        self.directory = directory
         self._server = server
         self._stack = stack
 
-    async def laptop(self) -> Remote:
-        fleet = await self._stack.enter_async_context(
+    async def connect(self) -> Remote:
+        pool = await self._stack.enter_async_context(
             Fleet(inventory(host(self._server, state=self.state)), TEXTS, None, patience=HASTE)
         )
-        remote = (await fleet.open(["master-1"]))["master-1"]
+        remote = (await pool.open(["master-1"]))["master-1"]
         assert not isinstance(remote, Output), remote
         return remote
 
-    def cut(self) -> int:
+    def drop_connections(self) -> int:
         return self._server.cut()
 
     def kill_wrapper(self, step: str, attempt: str) -> None:
@@ -84,25 +84,25 @@ class SshSite:
 
 
 @pytest.fixture(scope="session")
-def public_folder() -> Iterator[Path]:
-    """A folder that other users of this machine may enter, unlike pytest's own."""
-    folder = Path(tempfile.mkdtemp(prefix="orchestrator-contract-"))
-    folder.chmod(0o755)
-    yield folder
-    shutil.rmtree(folder)
+def public_directory() -> Iterator[Path]:
+    """A directory that other users of this machine can enter, unlike pytest's temporary directories."""
+    directory = Path(tempfile.mkdtemp(prefix="orchestrator-contract-"))
+    directory.chmod(0o755)
+    yield directory
+    shutil.rmtree(directory)
 
 
 @pytest.fixture(scope="session")
-def sshd(public_folder: Path) -> Iterator[Sshd]:
-    server = Sshd.make(public_folder / "sshd")
+def sshd(public_directory: Path) -> Iterator[Sshd]:
+    server = Sshd.make(public_directory / "sshd")
     yield server
     server.stop()
 
 
 @asynccontextmanager
-async def ssh_site(server: Sshd, folder: Path) -> AsyncIterator[SshSite]:
+async def ssh_site(server: Sshd, directory: Path) -> AsyncIterator[SshSite]:
     async with AsyncExitStack() as stack:
-        yield SshSite(server, folder, stack)
+        yield SshSite(server, directory, stack)
 
 
 SITES: dict[str, Callable[[Sshd, Path], AbstractAsyncContextManager[Site]]] = {"ssh": ssh_site}
@@ -110,17 +110,17 @@ SITES: dict[str, Callable[[Sshd, Path], AbstractAsyncContextManager[Site]]] = {"
 
 @pytest.fixture(params=SITES)
 async def site(request: pytest.FixtureRequest, sshd: Sshd, tmp_path: Path) -> AsyncIterator[Site]:
-    async with SITES[request.param](sshd, tmp_path) as made:
-        yield made
+    async with SITES[request.param](sshd, tmp_path) as new_site:
+        yield new_site
 
 
 @pytest.fixture
 async def remote(site: Site) -> Remote:
-    return await site.laptop()
+    return await site.connect()
 
 
 def host(server: Sshd, *, state: Path = Path("/nonexistent"), **settings: object) -> Host:
-    """Return master-1 behind a server, as its inventory declares it; ``settings`` override."""
+    """Return the inventory entry for master-1 behind ``server``. ``settings`` override its fields."""
     declared: dict[str, object] = {
         "name": "master-1",
         "role": Role.MASTER,
@@ -140,18 +140,18 @@ def inventory(*hosts: Host) -> Inventory:
     return Inventory(format=1, cluster="contract", distribution="kublr", policies=Policies(), hosts=hosts)
 
 
-async def use_every_verb(remote: Remote | Output, folder: Path) -> None:
-    """Check that each verb does its work as root, or as who plays root. The host's state is in ``folder``."""
+async def use_every_verb(remote: Remote | Output, directory: Path) -> None:
+    """Check that every `Remote` operation works as root, real or faked. The host's state is below ``directory``."""
     assert not isinstance(remote, Output), remote.detail
     data = os.urandom(1_000_000) + b"\n" + bytes(range(256)) * 100
-    (folder / "source").write_bytes(data)
-    look = await remote.look(Command(("look.sh", "a b\\n"), 'cat; echo "$1"; id -un'))
-    assert look.text == f"a b\\n\n{login_name()}\n"
+    (directory / "source").write_bytes(data)
+    probe = await remote.look(Command(("look.sh", "a b\\n"), 'cat; echo "$1"; id -un'))
+    assert probe.text == f"a b\\n\n{login_name()}\n"
     assert (await remote.settle("run", "1-aaaa", 5)).ok
-    act = await remote.act("stop.verb", "1-aaaa", Command(("act.sh",), "cat; id -un; exit 3"))
-    assert (act.ended, act.exit_code, act.log) == (Ended.FAILED, 3, f"{login_name()}\n")
-    path = folder / "state" / "run" / "file"
-    pushed = await remote.push(FileSource(folder / "source"), str(path), "", "1-aaaa")
+    outcome = await remote.act("stop.verb", "1-aaaa", Command(("act.sh",), "cat; id -un; exit 3"))
+    assert (outcome.ended, outcome.exit_code, outcome.log) == (Ended.FAILED, 3, f"{login_name()}\n")
+    path = directory / "state" / "run" / "file"
+    pushed = await remote.push(FileSource(directory / "source"), str(path), "", "1-aaaa")
     assert pushed.ended is Ended.DONE
     assert path.read_bytes() == data
     assert path.owner() == login_name()

@@ -1,4 +1,4 @@
-"""A real OpenSSH server on loopback, with throw-away keys and users, started and stopped by the tests."""
+"""A real OpenSSH server on loopback with temporary keys and users, started and stopped by the tests."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from pathlib import Path
 
 from tests.support.ports import free_ports
 
-UNPACKED = Path(__file__).parents[3] / ".cache/programs/bin"
+UNPACKED_BINARIES = Path(__file__).parents[3] / ".cache/programs/bin"
 CONFIG = """
 ListenAddress 127.0.0.1
 Port {port}
@@ -34,10 +34,10 @@ MaxSessions {max_sessions}
 LogLevel VERBOSE
 SetEnv "HOME={folder}" "PATH={path}"
 """
-# HOME is set so that no .bashrc of the machine's users slows a login down or prints anything.
+# HOME is overridden so that no user's .bashrc slows down a login or prints anything.
 
-PLAYS_ROOT = """#!/bin/sh
-# Stand-in for id(1): the login of an ordinary user plays root, so that the product does not call sudo.
+FAKE_ROOT_ID = """#!/bin/sh
+# Stand-in for id(1): reports an ordinary user as root, so that the product does not call sudo.
 [ "$*" = -u ] || exec /usr/bin/id "$@"
 echo 0
 """
@@ -49,7 +49,7 @@ def free_port() -> int:
 
 
 def make_key(path: Path, *, kind: str = "ed25519", passphrase: str = "") -> str:
-    """Create a key pair and return its public line."""
+    """Create a key pair and return the public key line."""
     path.unlink(missing_ok=True)
     argv = ["ssh-keygen", "-q", "-t", kind, "-N", passphrase, "-C", "throw-away", "-f", str(path)]
     subprocess.run(argv, check=True, stdin=subprocess.DEVNULL)
@@ -57,14 +57,14 @@ def make_key(path: Path, *, kind: str = "ed25519", passphrase: str = "") -> str:
 
 
 def fingerprint(path: Path) -> str:
-    """Return the fingerprint according to ssh-keygen, as an independent check of our own."""
-    said = subprocess.run(["ssh-keygen", "-lf", str(path)], check=True, capture_output=True, text=True)
-    return said.stdout.split()[1]
+    """Return the fingerprint that ssh-keygen computes, as an independent check of the product's."""
+    result = subprocess.run(["ssh-keygen", "-lf", str(path)], check=True, capture_output=True, text=True)
+    return result.stdout.split()[1]
 
 
 @dataclass
 class Sshd:
-    """One server. ``folder`` holds its host key, the client's key and a matching known_hosts file."""
+    """One sshd. ``directory`` holds its host key, the client's key and a matching known_hosts file."""
 
     folder: Path
     port: int
@@ -73,12 +73,12 @@ class Sshd:
     address: str = "127.0.0.1"
 
     @classmethod
-    def make(cls, folder: Path, *, max_sessions: int = 10, address: str = "127.0.0.1") -> Sshd:
-        folder.mkdir(parents=True, exist_ok=True)
-        folder.chmod(0o755)
-        make_key(folder / "host_key")
-        (folder / "authorized_keys").write_text(make_key(folder / "id"))
-        server = cls(folder, free_port(), max_sessions=max_sessions, address=address)
+    def make(cls, directory: Path, *, max_sessions: int = 10, address: str = "127.0.0.1") -> Sshd:
+        directory.mkdir(parents=True, exist_ok=True)
+        directory.chmod(0o755)
+        make_key(directory / "host_key")
+        (directory / "authorized_keys").write_text(make_key(directory / "id"))
+        server = cls(directory, free_port(), max_sessions=max_sessions, address=address)
         server.write_known_hosts()
         server.start()
         return server
@@ -100,13 +100,13 @@ class Sshd:
         self.known_hosts.write_text(f"[{self.address}]:{self.port} {public}")
 
     def start(self) -> None:
-        program = shutil.which("sshd")
-        if program is None:
+        binary = shutil.which("sshd")
+        if binary is None:
             raise RuntimeError("these tests need OpenSSH's server: run them with `make test`")
         config = self.folder / "sshd_config"
         text = CONFIG.format(port=self.port, folder=self.folder, max_sessions=self.max_sessions, path=self._path())
         config.write_text(text.replace("ListenAddress 127.0.0.1", f"ListenAddress {self.address}"))
-        argv = [*self._privilege_separation(), program, "-D", "-f", str(config), "-E", str(self.folder / "log")]
+        argv = [*self._privilege_separation(), binary, "-D", "-f", str(config), "-E", str(self.folder / "log")]
         self.process = subprocess.Popen(argv, stdin=subprocess.DEVNULL)
         for _ in range(200):
             with contextlib.suppress(OSError), socket.create_connection((self.address, self.port)):
@@ -118,16 +118,16 @@ class Sshd:
 
     def _path(self) -> str:
         """Return the PATH of a login."""
-        system = f"/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:{UNPACKED}"
+        system = f"/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:{UNPACKED_BINARIES}"
         if os.getuid() == 0:
             return system
         (self.folder / "bin").mkdir(exist_ok=True)
-        (self.folder / "bin/id").write_text(PLAYS_ROOT)
+        (self.folder / "bin/id").write_text(FAKE_ROOT_ID)
         (self.folder / "bin/id").chmod(0o755)
         return f"{self.folder}/bin:{system}"
 
     def _privilege_separation(self) -> list[str]:
-        """Return a command prefix that gives root's sshd its own user, if the package is not installed."""
+        """Return a command prefix that provides the `sshd` user, which root's sshd needs, if that user is missing."""
         if os.getuid() != 0:
             return []
         Path("/run/sshd").mkdir(mode=0o755, exist_ok=True)
@@ -138,37 +138,37 @@ class Sshd:
         return ["unshare", "--mount", "sh", "-c", 'mount --bind "$0" /etc/passwd && exec "$@"', str(users)]
 
     def stop(self) -> None:
-        """End the server and its sessions."""
+        """Stop the server and its sessions."""
         assert self.process is not None
-        while self.cut():  # the sessions first: they survive their server
+        while self.cut():  # kill the sessions first, because they outlive the server
             time.sleep(0.01)
         self.process.terminate()
         self.process.wait(10)
 
     def freeze(self) -> None:
-        """Stop every session's sshd; to the client it looks like a network that drops everything."""
+        """Suspend every session's sshd. To the client, this looks like a network that drops all packets."""
         assert self.process is not None
         for session in children(self.process.pid):
             _signal(session, signal.SIGSTOP)
 
     def cut(self) -> int:
-        """Kill every session's sshd; to the client it looks like a broken network. Returns the number of sessions."""
+        """Kill every session's sshd, as if the network had failed. Return the number of sessions."""
         assert self.process is not None
         sessions = children(self.process.pid)
         for session in sessions:
-            for pid in (*children(session), session):  # the unprivileged half first
+            for pid in (*children(session), session):  # the unprivileged child first
                 if _is_sshd(pid):
                     _signal(pid, signal.SIGKILL)
         return len(sessions)
 
 
 def children(pid: int) -> list[int]:
-    """Return a process's children; none if it has just ended (reading its files then fails with ESRCH)."""
-    found: list[int] = []
+    """Return the pids of a process's children, or none if it has just exited (reads then fail with ESRCH)."""
+    pids: list[int] = []
     with contextlib.suppress(FileNotFoundError, ProcessLookupError):
         for task in Path(f"/proc/{pid}/task").glob("*/children"):
-            found += [int(child) for child in task.read_text().split()]
-    return found
+            pids += [int(child) for child in task.read_text().split()]
+    return pids
 
 
 def _is_sshd(pid: int) -> bool:
@@ -184,7 +184,7 @@ def _signal(pid: int, number: signal.Signals) -> None:
 
 
 def add_user(name: str, password: str, sudo: str, shell: str = "/bin/bash") -> None:
-    """Create a throw-away user with a password and a line in the sudoers, without a home folder."""
+    """Create a temporary user with a password and a sudoers rule, but no home directory."""
     if os.getuid() != 0 or shutil.which("sudo") is None:
         raise RuntimeError("these tests make users: they need root and sudo (apt-get install sudo)")
     remove_user(name)
@@ -197,7 +197,7 @@ def add_user(name: str, password: str, sudo: str, shell: str = "/bin/bash") -> N
 
 
 def remove_user(name: str) -> None:
-    """Undo ``add_user``, also after a test run that was killed."""
+    """Undo ``add_user``. This also cleans up after a test run that was killed."""
     Path(f"/etc/sudoers.d/{name}").unlink(missing_ok=True)
     Path(f"/var/lib/sudo/lectured/{name}").unlink(missing_ok=True)
     subprocess.run(["userdel", "--force", name], check=False, capture_output=True)

@@ -1,7 +1,7 @@
 """OpenStack Swift with its S3 interface, from Debian's package: an independent server that checks every signature.
 
-All four of its servers run as processes of this user, with one device in a folder; the tests end them. The package
-has its own library for the system's Python and no services.
+Its four servers run as processes of the current user, with a directory as the only device, and the tests stop them.
+The package installs a library for the system's Python and no services.
 """
 
 from __future__ import annotations
@@ -104,7 +104,7 @@ else:
 
 @dataclass
 class Swift:
-    """One store, with the S3 interface at ``endpoint``."""
+    """One Swift object store, with its S3 interface at ``endpoint``."""
 
     folder: Path
     port: int = field(default_factory=free_port)
@@ -131,7 +131,7 @@ class Swift:
         return (self.folder / "log").read_text(errors="replace")
 
     def start(self) -> None:
-        """Start all four servers. Raises RuntimeError."""
+        """Start all four servers. Raise RuntimeError if one does not start."""
         (self.folder / "devices" / "disk").mkdir(parents=True)
         (self.folder / "swift.conf").write_text("[swift-hash]\nswift_hash_path_suffix = tests\n")
         ports = {kind: free_port() for kind in ("account", "container", "object")}
@@ -145,8 +145,8 @@ class Swift:
     def make_bucket(self, name: str) -> None:
         """Create a bucket with curl, which signs its requests."""
         login = f"{quote(ACCESS)}:{self.secret}"  # with --user, curl would split it at the first colon
-        nothing = hashlib.sha256().hexdigest()
-        sign = ["--aws-sigv4", "aws:amz:us-east-1:s3", "-H", f"x-amz-content-sha256: {nothing}"]
+        empty_sha256 = hashlib.sha256().hexdigest()
+        sign = ["--aws-sigv4", "aws:amz:us-east-1:s3", "-H", f"x-amz-content-sha256: {empty_sha256}"]
         argv = ["curl", "-sS", "--fail-with-body", *sign, "-X", "PUT", f"http://{login}@127.0.0.1:{self.port}/{name}"]
         subprocess.run(argv, check=True)
 

@@ -1,4 +1,4 @@
-"""Reaching a host: host keys, logins, the ssh_config and bastions, over real sshd."""
+"""Connecting to a host over a real sshd: host keys, logins, ssh_config and bastions."""
 
 from __future__ import annotations
 
@@ -30,12 +30,12 @@ from tests.integration.ssh.sshd import CONFIG, Sshd, fingerprint, free_port, log
 
 ONE_TRY = Patience(connect_timeout_s=1, connect_tries=1, unanswered_s=1)
 ONE_LONG_TRY = Patience(connect_timeout_s=15, connect_tries=1, unanswered_s=1)
-"""Where a login must succeed: on a busy machine it takes seconds."""
+"""For logins that must succeed, which can take seconds on a busy machine."""
 
 
 @pytest.fixture(autouse=True)
 def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """An operator's home folder without known hosts, and no agent."""
+    """An operator's home directory with no known hosts, and no SSH agent."""
     (tmp_path / "home" / ".ssh").mkdir(parents=True)
     monkeypatch.setenv("HOME", str(tmp_path / "home"))
     monkeypatch.delenv("SSH_AUTH_SOCK", raising=False)
@@ -43,28 +43,28 @@ def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 
 @pytest.fixture
-def server(public_folder: Path) -> Iterator[Sshd]:
-    """A server that a test may change."""
-    made = Sshd.make(public_folder / f"server-{free_port()}")
-    yield made
-    made.stop()
+def server(public_directory: Path) -> Iterator[Sshd]:
+    """A server of the test's own, which the test may modify."""
+    new_server = Sshd.make(public_directory / f"server-{free_port()}")
+    yield new_server
+    new_server.stop()
 
 
 @asynccontextmanager
-async def opened(*hosts: Host, patience: Patience = HASTE) -> AsyncIterator[tuple[Fleet, Remote | Output]]:
-    """Open the fleet; yield it and the result for the first host."""
-    async with Fleet(inventory(*hosts), TEXTS, None, patience=patience) as fleet:
-        yield fleet, (await fleet.open([hosts[0].name]))[hosts[0].name]
+async def connect(*hosts: Host, patience: Patience = HASTE) -> AsyncIterator[tuple[Fleet, Remote | Output]]:
+    """Open a connection pool. Yield the pool and the result of connecting to the first host."""
+    async with Fleet(inventory(*hosts), TEXTS, None, patience=patience) as pool:
+        yield pool, (await pool.open([hosts[0].name]))[hosts[0].name]
 
 
-async def refusal(*hosts: Host, patience: Patience = HASTE) -> Output:
-    async with opened(*hosts, patience=patience) as (_, output):
+async def connection_failure(*hosts: Host, patience: Patience = HASTE) -> Output:
+    async with connect(*hosts, patience=patience) as (_, output):
         assert isinstance(output, Output)
         assert output.exit_code is None
         return output
 
 
-async def greeting(remote: Remote | Output) -> str:
+async def echo_hello(remote: Remote | Output) -> str:
     assert not isinstance(remote, Output), remote.detail
     return (await remote.look(Command(("echo", "hello"), as_root=False))).text
 
@@ -73,51 +73,51 @@ async def greeting(remote: Remote | Output) -> str:
 
 
 async def test_fingerprint_is_reported(sshd: Sshd) -> None:
-    async with opened(host(sshd)) as (fleet, remote):
-        assert await greeting(remote) == "hello\n"
-        assert fleet.host_key("master-1") == fingerprint(sshd.folder / "host_key.pub")
+    async with connect(host(sshd)) as (pool, remote):
+        assert await echo_hello(remote) == "hello\n"
+        assert pool.host_key("master-1") == fingerprint(sshd.folder / "host_key.pub")
 
 
 async def test_unknown_key_is_refused_with_command_to_add_it(sshd: Sshd, tmp_path: Path) -> None:
     file = tmp_path / "known hosts"
-    output = await refusal(host(sshd, known_hosts=(str(file),)))
+    output = await connection_failure(host(sshd, known_hosts=(str(file),)))
     assert output.failure is Failure.HOST_KEY
     assert fingerprint(sshd.folder / "host_key.pub") in output.detail
-    add = output.detail.partition("then add it: ")[2]
-    subprocess.run(["sh", "-c", add], check=True, capture_output=True)
-    async with opened(host(sshd, known_hosts=(str(file),))) as (_, remote):
-        assert await greeting(remote) == "hello\n"
+    add_command = output.detail.partition("then add it: ")[2]
+    subprocess.run(["sh", "-c", add_command], check=True, capture_output=True)
+    async with connect(host(sshd, known_hosts=(str(file),))) as (_, remote):
+        assert await echo_hello(remote) == "hello\n"
 
 
-async def test_changed_key_is_refused_with_command_to_forget_old_one(server: Sshd) -> None:
+async def test_changed_key_is_refused_with_command_to_remove_old_one(server: Sshd) -> None:
     old = fingerprint(server.folder / "host_key.pub")
     server.stop()
     make_key(server.folder / "host_key")
     server.start()
-    output = await refusal(host(server))
+    output = await connection_failure(host(server))
     new = fingerprint(server.folder / "host_key.pub")
     assert output.failure is Failure.HOST_KEY
     assert "changed" in output.detail and old in output.detail and new in output.detail
-    forget = output.detail.partition("delete the old key (")[2].partition(")")[0]
-    assert forget == f"ssh-keygen -R '[127.0.0.1]:{server.port}' -f {server.known_hosts}"
-    subprocess.run(shlex.split(forget), check=True, capture_output=True)
-    assert "unknown host key" in (await refusal(host(server))).detail
+    remove_command = output.detail.partition("delete the old key (")[2].partition(")")[0]
+    assert remove_command == f"ssh-keygen -R '[127.0.0.1]:{server.port}' -f {server.known_hosts}"
+    subprocess.run(shlex.split(remove_command), check=True, capture_output=True)
+    assert "unknown host key" in (await connection_failure(host(server))).detail
 
 
-async def test_key_of_other_kind_counts_as_changed(server: Sshd) -> None:
+async def test_key_of_other_type_counts_as_changed(server: Sshd) -> None:
     old = fingerprint(server.folder / "host_key.pub")
     server.stop()
     make_key(server.folder / "host_key", kind="ecdsa")
     server.start()
-    output = await refusal(host(server))
+    output = await connection_failure(host(server))
     assert output.failure is Failure.HOST_KEY
     assert old in output.detail and fingerprint(server.folder / "host_key.pub") in output.detail
 
 
 async def test_operators_known_hosts_are_read(sshd: Sshd, home: Path) -> None:
     (home / ".ssh" / "known_hosts").write_text("a broken line\n" + sshd.known_hosts.read_text())
-    async with opened(host(sshd, known_hosts=())) as (_, remote):
-        assert await greeting(remote) == "hello\n"
+    async with connect(host(sshd, known_hosts=())) as (_, remote):
+        assert await echo_hello(remote) == "hello\n"
 
 
 async def test_hashed_known_hosts_are_read(sshd: Sshd, home: Path) -> None:
@@ -125,15 +125,15 @@ async def test_hashed_known_hosts_are_read(sshd: Sshd, home: Path) -> None:
     file.write_text(sshd.known_hosts.read_text())
     subprocess.run(["ssh-keygen", "-H", "-f", str(file)], check=True, capture_output=True)
     assert "127.0.0.1" not in file.read_text()
-    async with opened(host(sshd, known_hosts=())) as (_, remote):
-        assert await greeting(remote) == "hello\n"
+    async with connect(host(sshd, known_hosts=())) as (_, remote):
+        assert await echo_hello(remote) == "hello\n"
 
 
 async def test_revoked_key_is_refused(sshd: Sshd, tmp_path: Path) -> None:
     file = tmp_path / "known_hosts"
     entry = sshd.known_hosts.read_text()
     file.write_text(f"{entry}@revoked {entry}")
-    assert (await refusal(host(sshd, known_hosts=(str(file),)))).failure is Failure.HOST_KEY
+    assert (await connection_failure(host(sshd, known_hosts=(str(file),)))).failure is Failure.HOST_KEY
 
 
 @pytest.mark.parametrize(
@@ -145,42 +145,42 @@ async def test_revoked_key_is_refused(sshd: Sshd, tmp_path: Path) -> None:
         "UserKnownHostsFile none\nStrictHostKeyChecking no",
     ],
 )
-async def test_ssh_config_cannot_disable_check(sshd: Sshd, home: Path, options: str) -> None:
+async def test_ssh_config_cannot_disable_host_key_check(sshd: Sshd, home: Path, options: str) -> None:
     (home / ".ssh" / "known_hosts").write_text(sshd.known_hosts.read_text())
     config = home / ".ssh" / "config"
     config.write_text(f"Host *\n{options}\n")
-    output = await refusal(host(sshd, known_hosts=(), config=str(config)))
+    output = await connection_failure(host(sshd, known_hosts=(), config=str(config)))
     assert output.failure is Failure.HOST_KEY
-    async with opened(host(sshd, config=str(config))) as (_, remote):
-        assert await greeting(remote) == "hello\n", "the inventory's file still counts"
+    async with connect(host(sshd, config=str(config))) as (_, remote):
+        assert await echo_hello(remote) == "hello\n", "the inventory's known_hosts file must still apply"
 
 
 @pytest.mark.parametrize("option", ["UserKnownHostsFile", "GlobalKnownHostsFile"])
 async def test_known_hosts_files_of_the_ssh_config_are_read(sshd: Sshd, home: Path, option: str) -> None:
     config = home / "config"
     config.write_text(f"{option} {sshd.known_hosts}\n")
-    async with opened(host(sshd, known_hosts=(), config=str(config))) as (_, remote):
-        assert await greeting(remote) == "hello\n"
+    async with connect(host(sshd, known_hosts=(), config=str(config))) as (_, remote):
+        assert await echo_hello(remote) == "hello\n"
 
 
 async def test_host_key_alias_is_respected(sshd: Sshd, home: Path) -> None:
     (home / ".ssh" / "known_hosts").write_text(f"some-name {(sshd.folder / 'host_key.pub').read_text()}")
     config = home / "config"
     config.write_text("Host 127.0.0.1\nHostKeyAlias some-name\n")
-    async with opened(host(sshd, known_hosts=(), config=str(config))) as (_, remote):
-        assert await greeting(remote) == "hello\n"
+    async with connect(host(sshd, known_hosts=(), config=str(config))) as (_, remote):
+        assert await echo_hello(remote) == "hello\n"
 
 
 async def test_pinned_key_is_accepted(sshd: Sshd) -> None:
     for pin in (fingerprint(sshd.folder / "host_key.pub"), (sshd.folder / "host_key.pub").read_text().strip()):
-        async with opened(host(sshd, known_hosts=(), host_key=(pin,))) as (_, remote):
-            assert await greeting(remote) == "hello\n"
+        async with connect(host(sshd, known_hosts=(), host_key=(pin,))) as (_, remote):
+            assert await echo_hello(remote) == "hello\n"
 
 
 async def test_only_pinned_keys_are_accepted(sshd: Sshd, tmp_path: Path) -> None:
     make_key(tmp_path / "other")
     pin = fingerprint(tmp_path / "other.pub")
-    output = await refusal(host(sshd, host_key=(pin,)))
+    output = await connection_failure(host(sshd, host_key=(pin,)))
     assert output.failure is Failure.HOST_KEY
     assert pin in output.detail and fingerprint(sshd.folder / "host_key.pub") in output.detail
 
@@ -188,20 +188,20 @@ async def test_only_pinned_keys_are_accepted(sshd: Sshd, tmp_path: Path) -> None
 # --- ciphers ---------------------------------------------------------------------------------------------
 
 
-async def cipher(host: Host) -> str:
+async def negotiated_cipher(host: Host) -> str:
     """Return the cipher of a connection to the host."""
-    line = Line(route(host, inventory(host)), None, HASTE)
+    link = Line(route(host, inventory(host)), None, HASTE)
     try:
-        return str((await line.connection()).get_extra_info("send_cipher"))
+        return str((await link.connection()).get_extra_info("send_cipher"))
     finally:
-        await line.close()
+        await link.close()
 
 
-async def test_cheapest_cipher_is_preferred(sshd: Sshd, home: Path) -> None:
+async def test_fastest_cipher_is_preferred(sshd: Sshd, home: Path) -> None:
     config = home / "config"
     config.write_text("Host elsewhere\nCiphers aes128-ctr\n")
-    assert await cipher(host(sshd)) == "aes256-gcm@openssh.com"
-    assert await cipher(host(sshd, config=str(config))) == "aes256-gcm@openssh.com"
+    assert await negotiated_cipher(host(sshd)) == "aes256-gcm@openssh.com"
+    assert await negotiated_cipher(host(sshd, config=str(config))) == "aes256-gcm@openssh.com"
 
 
 @pytest.mark.parametrize(
@@ -215,14 +215,14 @@ async def test_cheapest_cipher_is_preferred(sshd: Sshd, home: Path) -> None:
 async def test_ciphers_of_ssh_config_are_respected(sshd: Sshd, home: Path, line: str, chosen: str) -> None:
     config = home / "config"
     config.write_text(f"Host 127.0.0.1\nCiphers {line}\n")
-    assert await cipher(host(sshd, config=str(config))) == chosen
+    assert await negotiated_cipher(host(sshd, config=str(config))) == chosen
 
 
 async def test_host_without_preferred_cipher_is_reached(server: Sshd, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("tests.integration.ssh.sshd.CONFIG", f"Ciphers chacha20-poly1305@openssh.com\n{CONFIG}")
     server.stop()
     server.start()
-    assert await cipher(host(server)) == "chacha20-poly1305@openssh.com"
+    assert await negotiated_cipher(host(server)) == "chacha20-poly1305@openssh.com"
 
 
 # --- logins ----------------------------------------------------------------------------------------------
@@ -230,33 +230,33 @@ async def test_host_without_preferred_cipher_is_reached(server: Sshd, monkeypatc
 
 async def test_refused_login_is_reported(sshd: Sshd, tmp_path: Path) -> None:
     make_key(tmp_path / "stranger")
-    output = await refusal(host(sshd, key=str(tmp_path / "stranger")))
+    output = await connection_failure(host(sshd, key=str(tmp_path / "stranger")))
     assert output.failure is Failure.LOGIN
     assert "master-1" in output.detail
 
 
 @pytest.mark.parametrize("method", ["password", "keyboard-interactive"])
-async def test_second_factor_is_named(server: Sshd, monkeypatch: pytest.MonkeyPatch, method: str) -> None:
+async def test_required_second_factor_is_reported(server: Sshd, monkeypatch: pytest.MonkeyPatch, method: str) -> None:
     wanted = f"AuthenticationMethods publickey,{method}\nPasswordAuthentication yes\nKbdInteractiveAuthentication yes\n"
     monkeypatch.setattr("tests.integration.ssh.sshd.CONFIG", f"{wanted}{CONFIG}")
     server.stop()
     server.start()
-    output = await refusal(host(server))
+    output = await connection_failure(host(server))
     assert output.failure is Failure.LOGIN
     assert f"the host asks for more than a key ({method})" in output.detail
 
 
 async def test_missing_key_file_is_reported(sshd: Sshd, tmp_path: Path) -> None:
-    output = await refusal(host(sshd, key=str(tmp_path / "nothing")))
+    output = await connection_failure(host(sshd, key=str(tmp_path / "nothing")))
     assert output.failure is Failure.LOGIN
     assert "nothing" in output.detail
 
 
 @pytest.mark.e2e
 async def test_login_without_shell_is_reported(sshd: Sshd) -> None:
-    output = await refusal(host(sshd, user="nobody"))
+    output = await connection_failure(host(sshd, user="nobody"))
     assert output.failure is Failure.LOGIN
-    assert "not available" in output.detail, "what the login shell says"
+    assert "not available" in output.detail, "the login shell's message is included"
 
 
 async def test_notice_instead_of_shell_is_reported(server: Sshd) -> None:
@@ -264,22 +264,26 @@ async def test_notice_instead_of_shell_is_reported(server: Sshd) -> None:
     keys = server.folder / "authorized_keys"
     keys.write_text(f"command=\"echo '{notice}'; exit 142\" {keys.read_text()}")
     master = host(server)
-    async with Fleet(inventory(master), TEXTS, None, patience=HASTE) as fleet:
-        opened = await fleet.open([master.name])
-        seen = await observe(inventory(master), Connections.of(opened), DISTROS["kublr"], Scripts(TEXTS), SystemClock())
+    async with Fleet(inventory(master), TEXTS, None, patience=HASTE) as pool:
+        opened = await pool.open([master.name])
+        observation = await observe(
+            inventory(master), Connections.of(opened), DISTROS["kublr"], Scripts(TEXTS), SystemClock()
+        )
     with pytest.raises(LoginError, match='no shell for this login: Please login as the user "debian"'):
-        refuse_silent(seen.silent)
+        refuse_silent(observation.silent)
 
 
-async def test_locked_key_without_agent_is_reported(server: Sshd, tmp_path: Path) -> None:
+async def test_encrypted_key_without_agent_is_reported(server: Sshd, tmp_path: Path) -> None:
     public = make_key(tmp_path / "locked", passphrase="throw-away")
     (server.folder / "authorized_keys").write_text(public)
-    output = await refusal(host(server, key=str(tmp_path / "locked")))
+    output = await connection_failure(host(server, key=str(tmp_path / "locked")))
     assert output.failure is Failure.LOGIN
     assert f"ssh-add {tmp_path / 'locked'}" in output.detail
 
 
-async def test_keys_of_agent_are_used(sshd: Sshd, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+async def test_agent_keys_are_used_but_agent_is_not_forwarded(
+    sshd: Sshd, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
     path = tmp_path / "agent"
     agent = subprocess.Popen(["ssh-agent", "-D", "-a", str(path)], stdout=subprocess.DEVNULL)
     try:
@@ -287,8 +291,8 @@ async def test_keys_of_agent_are_used(sshd: Sshd, monkeypatch: pytest.MonkeyPatc
         while not path.exists():
             await asyncio.sleep(0.02)
         subprocess.run(["ssh-add", "-q", str(sshd.key)], check=True, capture_output=True)
-        async with opened(host(sshd, key=None)) as (_, remote):
-            assert await greeting(remote) == "hello\n"
+        async with connect(host(sshd, key=None)) as (_, remote):
+            assert await echo_hello(remote) == "hello\n"
             assert not isinstance(remote, Output)
             forwarded = await remote.look(Command(("agent.sh",), "echo ${SSH_AUTH_SOCK-none}"))
             assert forwarded.text == "none\n"
@@ -299,8 +303,8 @@ async def test_keys_of_agent_are_used(sshd: Sshd, monkeypatch: pytest.MonkeyPatc
 
 async def test_default_keys_are_used(sshd: Sshd, home: Path) -> None:
     (home / ".ssh" / "id_ed25519").write_bytes(sshd.key.read_bytes())
-    async with opened(host(sshd, key=None)) as (_, remote):
-        assert await greeting(remote) == "hello\n"
+    async with connect(host(sshd, key=None)) as (_, remote):
+        assert await echo_hello(remote) == "hello\n"
 
 
 async def test_ssh_config_supplies_missing_settings(sshd: Sshd, home: Path) -> None:
@@ -310,18 +314,18 @@ async def test_ssh_config_supplies_missing_settings(sshd: Sshd, home: Path) -> N
         f"IdentityFile {sshd.key}\nIdentityFile ~/.ssh/not-there\nRequestTTY force\nRemoteCommand false\n"
     )
     declared = host(sshd, address="first-master", port=None, user=None, key=None, known_hosts=(), config=None)
-    async with opened(declared) as (_, remote):
-        assert await greeting(remote) == "hello\n"
+    async with connect(declared) as (_, remote):
+        assert await echo_hello(remote) == "hello\n"
 
 
 async def test_inventory_overrides_ssh_config(sshd: Sshd, home: Path) -> None:
     config = home / "config"
     config.write_text("User nobody\nPort 1\nIdentityFile /dev/null\n")
-    async with opened(host(sshd, config=str(config))) as (_, remote):
-        assert await greeting(remote) == "hello\n"
+    async with connect(host(sshd, config=str(config))) as (_, remote):
+        assert await echo_hello(remote) == "hello\n"
 
 
-async def test_lines_that_only_openssh_understands_are_no_obstacle(sshd: Sshd, home: Path) -> None:
+async def test_openssh_only_config_lines_do_not_prevent_login(sshd: Sshd, home: Path) -> None:
     config = home / "config"
     config.write_text(
         f"Match localnetwork 192.0.2.0/24\nPort 1\nMatch nonsense yes\nPort 2\n"
@@ -329,8 +333,8 @@ async def test_lines_that_only_openssh_understands_are_no_obstacle(sshd: Sshd, h
         f"Port {sshd.port} # of the site's gateway\nUser {login_name()}\nRemoteCommand echo it's\n"
     )
     assert read_config([str(config)], "master-1").get("ServerAliveInterval") == 90
-    async with opened(host(sshd, port=None, user=None, config=str(config))) as (_, remote):
-        assert await greeting(remote) == "hello\n"
+    async with connect(host(sshd, port=None, user=None, config=str(config))) as (_, remote):
+        assert await echo_hello(remote) == "hello\n"
 
 
 @pytest.mark.parametrize(
@@ -342,128 +346,130 @@ async def test_lines_that_only_openssh_understands_are_no_obstacle(sshd: Sshd, h
         "IdentityFile ~/%k.pem",
     ],
 )
-async def test_logins_that_openssh_makes(sshd: Sshd, home: Path, lines: str) -> None:
+async def test_login_succeeds_with_configs_that_openssh_accepts(sshd: Sshd, home: Path, lines: str) -> None:
     (home / "first-master.pem").write_bytes(Path(sshd.key).read_bytes())
     (home / "known-127.0.0.1").write_text(sshd.known_hosts.read_text())
     config = home / "config"
     config.write_text(f"HostName 127.0.0.1\nUserKnownHostsFile ~/known-%h\n{lines.format(key=sshd.key)}\n")
-    async with opened(host(sshd, address="first-master", key=None, known_hosts=(), config=str(config))) as (_, remote):
-        assert await greeting(remote) == "hello\n"
+    async with connect(host(sshd, address="first-master", key=None, known_hosts=(), config=str(config))) as (_, remote):
+        assert await echo_hello(remote) == "hello\n"
 
 
 async def test_broken_ssh_config_is_reported(sshd: Sshd, home: Path) -> None:
     config = home / "config"
     config.write_text("Port many\n")
     with pytest.raises(UsageError, match="line 1"):
-        await refusal(host(sshd, config=str(config)))
+        await connection_failure(host(sshd, config=str(config)))
     with pytest.raises(UsageError, match="does not exist"):
-        await refusal(host(sshd, config=str(home / "nothing")))
+        await connection_failure(host(sshd, config=str(home / "nothing")))
 
 
-# --- hosts that do not answer ----------------------------------------------------------------------------
+# --- unreachable hosts -----------------------------------------------------------------------------------
 
 
 async def test_closed_port_is_unreachable(sshd: Sshd) -> None:
-    output = await refusal(host(sshd, port=free_port()), patience=ONE_TRY)
+    output = await connection_failure(host(sshd, port=free_port()), patience=ONE_TRY)
     assert output.failure is Failure.UNREACHABLE
 
 
 async def test_unresolvable_name_is_unreachable(sshd: Sshd) -> None:
-    output = await refusal(host(sshd, address="no-such-host.invalid"), patience=ONE_TRY)
+    output = await connection_failure(host(sshd, address="no-such-host.invalid"), patience=ONE_TRY)
     assert output.failure is Failure.UNREACHABLE
 
 
-async def test_silent_host_is_unreachable(sshd: Sshd) -> None:
+async def test_unresponsive_host_is_unreachable(sshd: Sshd) -> None:
     with socket.create_server(("127.0.0.1", 0)) as silent:
-        output = await refusal(host(sshd, port=silent.getsockname()[1]), patience=ONE_TRY)
+        output = await connection_failure(host(sshd, port=silent.getsockname()[1]), patience=ONE_TRY)
     assert output.failure is Failure.UNREACHABLE
     assert "in time" in output.detail
 
 
 async def test_connection_is_retried(server: Sshd) -> None:
     server.stop()
-    patient = Patience(connect_timeout_s=3, connect_tries=30)
-    async with Fleet(inventory(host(server)), TEXTS, None, patience=patient) as fleet:
-        opening = asyncio.create_task(fleet.open(["master-1"]))
+    timeouts = Patience(connect_timeout_s=3, connect_tries=30)
+    async with Fleet(inventory(host(server)), TEXTS, None, patience=timeouts) as pool:
+        opening = asyncio.create_task(pool.open(["master-1"]))
         await asyncio.sleep(0.3)
         server.start()
-        assert await greeting((await opening)["master-1"]) == "hello\n"
+        assert await echo_hello((await opening)["master-1"]) == "hello\n"
 
 
 async def test_refused_login_is_not_retried(server: Sshd, tmp_path: Path) -> None:
     make_key(tmp_path / "stranger")
-    await refusal(host(server, key=str(tmp_path / "stranger")))
+    await connection_failure(host(server, key=str(tmp_path / "stranger")))
     assert server.log.count("Failed publickey") == 1
 
 
 async def test_vanished_host_becomes_unreachable(server: Sshd) -> None:
-    async with opened(host(server), patience=ONE_LONG_TRY) as (_, remote):
-        assert await greeting(remote) == "hello\n"
+    async with connect(host(server), patience=ONE_LONG_TRY) as (_, remote):
+        assert await echo_hello(remote) == "hello\n"
         assert not isinstance(remote, Output)
         server.stop()
         output = await remote.look(Command(("true",)))
         assert output.failure is Failure.UNREACHABLE and "master-1" in output.detail
 
 
-async def test_silent_connection_is_replaced(server: Sshd, tmp_path: Path) -> None:
+async def test_frozen_connection_is_replaced(server: Sshd, tmp_path: Path) -> None:
     ran = tmp_path / "ran"
-    quick = Patience(connect_timeout_s=3, unanswered_s=30, keepalive_s=60)
-    async with opened(host(server, state=tmp_path / "state"), patience=quick) as (_, remote):
+    timeouts = Patience(connect_timeout_s=3, unanswered_s=30, keepalive_s=60)
+    async with connect(host(server, state=tmp_path / "state"), patience=timeouts) as (_, remote):
         assert not isinstance(remote, Output)
         await remote.settle("run", "1-aaaa", 5)
         server.freeze()
         assert (await remote.look(Command(("echo", "there")))).text == "there\n"
-        act = Command(("act.sh", str(ran)), 'echo >>"$1"')
-        assert (await remote.act("stop.x", "1-aaaa", act)).ended is Ended.DONE
+        action = Command(("act.sh", str(ran)), 'echo >>"$1"')
+        assert (await remote.act("stop.x", "1-aaaa", action)).ended is Ended.DONE
     assert ran.read_text() == "\n"
 
 
-async def test_act_is_joined_again_after_silent_connection(server: Sshd, tmp_path: Path) -> None:
+async def test_action_is_reattached_after_frozen_connection(server: Sshd, tmp_path: Path) -> None:
     ran = tmp_path / "ran"
-    quick = Patience(connect_timeout_s=3, unanswered_s=30, keepalive_s=0.3)
-    async with opened(host(server, state=tmp_path / "state"), patience=quick) as (_, remote):
+    timeouts = Patience(connect_timeout_s=3, unanswered_s=30, keepalive_s=0.3)
+    async with connect(host(server, state=tmp_path / "state"), patience=timeouts) as (_, remote):
         assert not isinstance(remote, Output)
         await remote.settle("run", "1-aaaa", 5)
-        act = Command(("act.sh", str(ran)), 'echo >>"$1"; sleep 1; exit 3')
-        acting = asyncio.create_task(remote.act("stop.x", "1-aaaa", act))
+        action = Command(("act.sh", str(ran)), 'echo >>"$1"; sleep 1; exit 3')
+        task = asyncio.create_task(remote.act("stop.x", "1-aaaa", action))
         while not ran.exists():
             await asyncio.sleep(0.02)
         server.freeze()
-        assert (await acting).exit_code == 3
+        assert (await task).exit_code == 3
     assert ran.read_text() == "\n"
 
 
 async def test_failing_host_does_not_block_others(sshd: Sshd) -> None:
     hosts = (host(sshd), host(sshd, name="master-2", port=free_port()))
-    async with Fleet(inventory(*hosts), TEXTS, None, patience=ONE_LONG_TRY) as fleet:
-        opened_hosts = await fleet.open(["master-1", "master-2"])
+    async with Fleet(inventory(*hosts), TEXTS, None, patience=ONE_LONG_TRY) as pool:
+        opened_hosts = await pool.open(["master-1", "master-2"])
     assert isinstance(opened_hosts["master-2"], Output)
     assert not isinstance(opened_hosts["master-1"], Output)
 
 
 async def test_at_most_eight_concurrent_channels(sshd: Sshd, tmp_path: Path) -> None:
     marks = tmp_path / "marks"
-    five_have_begun = 'until [ "$(wc -l <"$1")" -ge 5 ]; do sleep 0.05; done'
-    look = Command(("look.sh", str(marks)), f'echo 1 >>"$1"; {five_have_begun}; sleep 0.1; echo -1 >>"$1"')
-    async with opened(host(sshd)) as (_, remote):
+    wait_for_five = 'until [ "$(wc -l <"$1")" -ge 5 ]; do sleep 0.05; done'
+    probe = Command(("look.sh", str(marks)), f'echo 1 >>"$1"; {wait_for_five}; sleep 0.1; echo -1 >>"$1"')
+    async with connect(host(sshd)) as (_, remote):
         assert not isinstance(remote, Output)
-        outputs = await asyncio.gather(*(remote.look(look) for _ in range(30)))
+        outputs = await asyncio.gather(*(remote.look(probe) for _ in range(30)))
     assert {output.exit_code for output in outputs} == {0}
-    at_once = list(accumulate(int(mark) for mark in marks.read_text().split()))
-    assert len(at_once) == 60, "each look ran once"
-    assert 5 <= max(at_once) <= 8
+    concurrency = list(accumulate(int(mark) for mark in marks.read_text().split()))
+    assert len(concurrency) == 60, "each probe ran once"
+    assert 5 <= max(concurrency) <= 8
 
 
-@pytest.mark.parametrize("most", [1, 2])
-async def test_sshd_with_few_sessions_gets_more_connections(public_folder: Path, tmp_path: Path, most: int) -> None:
-    """A run needs one for its heartbeat. Shells that wait for their script give way to the others."""
-    server = Sshd.make(public_folder / f"narrow-{most}", max_sessions=most)
+@pytest.mark.parametrize("max_sessions", [1, 2])
+async def test_sshd_with_few_sessions_gets_more_connections(
+    public_directory: Path, tmp_path: Path, max_sessions: int
+) -> None:
+    """A run needs one session for its heartbeat. Idle shells that wait for a script give up their sessions."""
+    server = Sshd.make(public_directory / f"narrow-{max_sessions}", max_sessions=max_sessions)
     try:
-        async with opened(host(server, state=tmp_path / "state")) as (_, remote):
+        async with connect(host(server, state=tmp_path / "state")) as (_, remote):
             assert not isinstance(remote, Output)
             assert (await remote.settle("run", "1-aaaa", 5)).ok
-            looks = (remote.look(Command(("sleep", "0.1"))) for _ in range(6))
-            assert {output.exit_code for output in await asyncio.gather(*looks)} == {0}
+            probes = (remote.look(Command(("sleep", "0.1"))) for _ in range(6))
+            assert {output.exit_code for output in await asyncio.gather(*probes)} == {0}
             assert (await remote.act("stop.x", "1-aaaa", Command(("true",)))).ended is Ended.DONE
             await use_every_verb(remote, tmp_path)
     finally:
@@ -477,27 +483,27 @@ def bastion(server: Sshd, name: str = "bastion-1", *, jump: str | None = None) -
     return host(server, name=name, role=Role.BASTION, node=name, jump=jump)
 
 
-def logins(server: Sshd) -> int:
+def login_count(server: Sshd) -> int:
     return server.log.count("Accepted publickey")
 
 
 async def test_bastion_is_opened_once_and_shared(sshd: Sshd, server: Sshd) -> None:
     masters = [host(sshd, name=f"master-{n}", jump="bastion-1") for n in (1, 2, 3)]
-    async with Fleet(inventory(*masters, bastion(server)), TEXTS, None, patience=HASTE) as fleet:
-        # Equal routes would share one connection: three masters behind one sshd need three names.
-        remotes = await fleet.open([master.name for master in masters])
+    async with Fleet(inventory(*masters, bastion(server)), TEXTS, None, patience=HASTE) as pool:
+        # Equal routes would share one connection, so three masters behind one sshd need three names.
+        remotes = await pool.open([master.name for master in masters])
         for remote in remotes.values():
-            assert await greeting(remote) == "hello\n"
-    assert logins(server) == 1
+            assert await echo_hello(remote) == "hello\n"
+    assert login_count(server) == 1
 
 
-async def test_bastions_in_a_row(sshd: Sshd, server: Sshd, public_folder: Path) -> None:
-    outer = Sshd.make(public_folder / "outer")
+async def test_chained_bastions_are_used(sshd: Sshd, server: Sshd, public_directory: Path) -> None:
+    outer = Sshd.make(public_directory / "outer")
     try:
-        way = (bastion(server, jump="bastion-2"), bastion(outer, "bastion-2"))
-        async with opened(host(sshd, jump="bastion-1"), *way) as (_, remote):
-            assert await greeting(remote) == "hello\n"
-        assert (logins(outer), logins(server)) == (1, 1)
+        bastions = (bastion(server, jump="bastion-2"), bastion(outer, "bastion-2"))
+        async with connect(host(sshd, jump="bastion-1"), *bastions) as (_, remote):
+            assert await echo_hello(remote) == "hello\n"
+        assert (login_count(outer), login_count(server)) == (1, 1)
     finally:
         outer.stop()
 
@@ -512,14 +518,14 @@ async def test_bastion_of_ssh_config_is_shared_and_checked(sshd: Sshd, server: S
         host(sshd, name=f"master-{n}", config=str(config), user=user)
         for n, user in ((1, login_name()), (2, "no-such-user"))
     ]
-    async with Fleet(inventory(*masters), TEXTS, None, patience=HASTE) as fleet:
-        remotes = await fleet.open(["master-1", "master-2"])
-        assert await greeting(remotes["master-1"]) == "hello\n"
+    async with Fleet(inventory(*masters), TEXTS, None, patience=HASTE) as pool:
+        remotes = await pool.open(["master-1", "master-2"])
+        assert await echo_hello(remotes["master-1"]) == "hello\n"
         refused = remotes["master-2"]
         assert isinstance(refused, Output) and refused.failure is Failure.LOGIN
-    assert logins(server) == 1
+    assert login_count(server) == 1
     server.known_hosts.write_text("")
-    output = await refusal(masters[0])
+    output = await connection_failure(masters[0])
     assert output.failure is Failure.HOST_KEY and "gate" in output.detail
 
 
@@ -527,23 +533,25 @@ async def test_circular_proxy_jump_is_reported(sshd: Sshd, home: Path) -> None:
     config = home / "config"
     config.write_text("Host *\nProxyJump gate\n")
     with pytest.raises(UsageError, match="circle"):
-        await refusal(host(sshd, config=str(config)))
+        await connection_failure(host(sshd, config=str(config)))
 
 
 async def test_broken_bastion_is_reopened(sshd: Sshd, server: Sshd) -> None:
-    async with opened(host(sshd, jump="bastion-1"), bastion(server)) as (_, remote):
-        assert await greeting(remote) == "hello\n"
+    async with connect(host(sshd, jump="bastion-1"), bastion(server)) as (_, remote):
+        assert await echo_hello(remote) == "hello\n"
         assert server.cut() == 1
-        assert await greeting(remote) == "hello\n"
-    assert logins(server) == 2
+        assert await echo_hello(remote) == "hello\n"
+    assert login_count(server) == 2
 
 
-async def test_refusing_bastion_is_named(sshd: Sshd, server: Sshd, tmp_path: Path) -> None:
+async def test_bastion_that_refuses_login_is_reported(sshd: Sshd, server: Sshd, tmp_path: Path) -> None:
     (server.folder / "authorized_keys").write_text(make_key(tmp_path / "other"))
-    output = await refusal(host(sshd, jump="bastion-1"), bastion(server))
+    output = await connection_failure(host(sshd, jump="bastion-1"), bastion(server))
     assert output.failure is Failure.LOGIN and "bastion-1" in output.detail
 
 
 async def test_host_that_bastion_cannot_reach_is_unreachable(sshd: Sshd, server: Sshd) -> None:
-    output = await refusal(host(sshd, jump="bastion-1", port=free_port()), bastion(server), patience=ONE_LONG_TRY)
+    output = await connection_failure(
+        host(sshd, jump="bastion-1", port=free_port()), bastion(server), patience=ONE_LONG_TRY
+    )
     assert output.failure is Failure.UNREACHABLE and "master-1" in output.detail

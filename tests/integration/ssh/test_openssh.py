@@ -1,4 +1,4 @@
-"""The same ssh_config through the real `ssh`, through `ssh -G` and asyncssh, and through the built-in parser."""
+"""An ssh_config has the same effect with the real `ssh`, with `ssh -G` and asyncssh, and with the built-in parser."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ from orchestrator.errors import UsageError
 from tests.integration.ssh.conftest import TEXTS, host, inventory
 from tests.integration.ssh.sshd import Sshd, free_port, login_name, make_key
 
-PATIENT = Patience(connect_timeout_s=30, connect_tries=1)
+LONG_TIMEOUTS = Patience(connect_timeout_s=30, connect_tries=1)
 NETCAT = """
 import os, select, socket, sys
 peer = socket.create_connection(("127.0.0.1", int(sys.argv[1])))
@@ -48,22 +48,22 @@ IdentityAgent none
 
 @dataclass
 class Laptop:
-    """An operator's files and agent. The agent holds seven wrong keys before the right ones, which have no file."""
+    """An operator's files and SSH agent. The agent holds seven wrong keys, then valid keys that have no file."""
 
     directory: Path
     server: Sshd
 
-    def fill(self, text: str) -> str:
+    def expand(self, text: str) -> str:
         netcat = f"{sys.executable} -IS {self.directory}/netcat.py"
         return text.format(dir=self.directory, port=self.server.port, key=self.server.key, nc=netcat)
 
     def config(self, lines: str) -> Path:
         path = self.directory / "config"
-        path.write_bytes(self.fill(lines + BASE).encode())
+        path.write_bytes(self.expand(lines + BASE).encode())
         return path
 
     def ssh(self, config: Path, address: str = "m1") -> str | None:
-        """Return the key with which `ssh` logs in; None if it cannot."""
+        """Return the key that `ssh` logs in with, or None if the login fails."""
         start = len(self.server.log)
         argv = ["ssh", "-F", str(config), "-o", "BatchMode=yes", address, "true"]
         result = subprocess.run(argv, stdin=subprocess.DEVNULL, capture_output=True, check=False)
@@ -74,15 +74,15 @@ class Laptop:
         master = host(self.server, config=str(config), **unset).model_copy(update={"address": address})
         return route(master, inventory(master))
 
-    async def log_in(self, endpoint: Endpoint, patience: Patience = PATIENT) -> str:
-        """Return the key with which we log in. Raises NoAnswerError."""
+    async def log_in(self, endpoint: Endpoint, patience: Patience = LONG_TIMEOUTS) -> str:
+        """Return the key that the product logs in with. Raise NoAnswerError if the login fails."""
         start = len(self.server.log)
         via = Line(endpoint.via, None, patience) if endpoint.via else None
-        line = Line(endpoint, via, patience)
+        link = Line(endpoint, via, patience)
         try:
-            await (await line.connection()).run("true", check=True)
+            await (await link.connection()).run("true", check=True)
         finally:
-            await line.close()
+            await link.close()
             if via:
                 await via.close()
         return self._accepted(start)
@@ -92,14 +92,14 @@ class Laptop:
 
 
 @pytest.fixture(scope="module")
-def laptop(public_folder: Path) -> Iterator[Laptop]:
-    directory = public_folder / "laptop"
+def laptop(public_directory: Path) -> Iterator[Laptop]:
+    directory = public_directory / "laptop"
     server = Sshd.make(directory)
     (directory / "netcat.py").write_text(NETCAT)
     host_key = (directory / "host_key.pub").read_text()
     (directory / "known hosts").write_text(f"[127.0.0.1]:{server.port},alias {host_key}")
-    held = [*(f"wrong-{number}" for number in range(7)), "held", "vault", "vault-rsa"]
-    public = {name: make_key(directory / name, kind="rsa" if "rsa" in name else "ed25519") for name in held}
+    agent_keys = [*(f"wrong-{number}" for number in range(7)), "held", "vault", "vault-rsa"]
+    public = {name: make_key(directory / name, kind="rsa" if "rsa" in name else "ed25519") for name in agent_keys}
     make_key(directory / "signed")
     with (directory / "authorized_keys").open("a") as keys:
         keys.write(f"{public['held']}cert-authority {make_key(directory / 'ca')}")
@@ -107,10 +107,10 @@ def laptop(public_folder: Path) -> Iterator[Laptop]:
         try:
             assert agent.stdout and agent.stdout.readline()
             environment = os.environ | {"SSH_AUTH_SOCK": str(directory / "agent")}
-            subprocess.run(["ssh-add", "-q", *held], cwd=directory, env=environment, check=True)
+            subprocess.run(["ssh-add", "-q", *agent_keys], cwd=directory, env=environment, check=True)
             sign = ["ssh-keygen", "-q", "-s", "ca", "-I", "test", "-n", login_name()]
             subprocess.run([*sign, "vault.pub", "vault-rsa.pub", "signed.pub"], cwd=directory, check=True)
-            for name in held:
+            for name in agent_keys:
                 (directory / name).unlink()
             shutil.copy(server.key, directory / "id-127.0.0.1-m1")
             yield Laptop(directory, server)
@@ -154,8 +154,8 @@ REFUSALS = {
 }
 
 
-def both_ways(laptop: Laptop, config: Path, monkeypatch: pytest.MonkeyPatch) -> list[Endpoint]:
-    """Return the route according to `ssh -G` alone, and the one on a laptop without OpenSSH."""
+def resolve_both_ways(laptop: Laptop, config: Path, monkeypatch: pytest.MonkeyPatch) -> list[Endpoint]:
+    """Return the route resolved by `ssh -G` alone, and the route resolved without OpenSSH installed."""
     with monkeypatch.context() as patch:
         patch.delattr(openssh, "read_config")
         resolved = laptop.endpoint(config)
@@ -165,19 +165,19 @@ def both_ways(laptop: Laptop, config: Path, monkeypatch: pytest.MonkeyPatch) -> 
 
 
 @pytest.mark.parametrize("case", LOGINS)
-async def test_login_is_that_of_ssh(laptop: Laptop, case: str, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_login_uses_same_key_as_ssh(laptop: Laptop, case: str, monkeypatch: pytest.MonkeyPatch) -> None:
     config = laptop.config(LOGINS[case])
     expected = laptop.ssh(config)
     assert expected
-    for endpoint in both_ways(laptop, config, monkeypatch):
+    for endpoint in resolve_both_ways(laptop, config, monkeypatch):
         assert await laptop.log_in(endpoint) == expected
 
 
 @pytest.mark.parametrize("case", REFUSALS)
-async def test_refusal_is_that_of_ssh(laptop: Laptop, case: str, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_login_fails_when_ssh_fails(laptop: Laptop, case: str, monkeypatch: pytest.MonkeyPatch) -> None:
     config = laptop.config(REFUSALS[case])
     assert laptop.ssh(config) is None
-    for endpoint in both_ways(laptop, config, monkeypatch):
+    for endpoint in resolve_both_ways(laptop, config, monkeypatch):
         with pytest.raises(NoAnswerError):
             await laptop.log_in(endpoint)
 
@@ -188,7 +188,7 @@ async def test_canonical_name_selects_its_settings(laptop: Laptop) -> None:
     assert await laptop.log_in(laptop.endpoint(config, "127.1")) == laptop.ssh(config, "127.1")
 
 
-async def test_named_key_file_comes_before_a_full_agent(laptop: Laptop) -> None:
+async def test_configured_key_file_is_tried_before_agent_keys(laptop: Laptop) -> None:
     assert await laptop.log_in(laptop.endpoint(laptop.config(AGENT + KEY)))
 
 
@@ -207,7 +207,7 @@ async def test_config_with_a_bom_is_read(laptop: Laptop, encoding: str) -> None:
         "127.0.0.1 {key}\n@revoked {entry}\n",
     ],
 )
-async def test_revoked_key_is_refused_as_by_ssh(laptop: Laptop, tmp_path: Path, text: str) -> None:
+async def test_revoked_key_is_refused_like_ssh_does(laptop: Laptop, tmp_path: Path, text: str) -> None:
     key = " ".join((laptop.directory / "host_key.pub").read_text().split()[:2])
     (tmp_path / "known").write_bytes(text.format(key=key, entry=f"[127.0.0.1]:{laptop.server.port} {key}").encode())
     config = laptop.config(f"{KEY}UserKnownHostsFile {tmp_path}/known")
@@ -236,16 +236,16 @@ def test_name_with_shell_syntax_never_reaches_a_proxy(laptop: Laptop) -> None:
         laptop.endpoint(laptop.config("HostName a;b\nProxyCommand false %h"))
 
 
-async def test_connect_timeout_extends_the_login(laptop: Laptop) -> None:
+async def test_connect_timeout_of_ssh_config_extends_login_timeout(laptop: Laptop) -> None:
     endpoint = laptop.endpoint(laptop.config(KEY + "ConnectTimeout 1m"))
     assert await laptop.log_in(endpoint, Patience(connect_timeout_s=1e-6))
 
 
 async def test_unknown_host_behind_a_proxy_is_added_with_ssh(laptop: Laptop, tmp_path: Path) -> None:
     config = laptop.config(f"{KEY}UserKnownHostsFile {tmp_path}/known\nProxyCommand {{nc}} %p")
-    with pytest.raises(NoAnswerError, match="then add it: ssh -F") as refusal:
+    with pytest.raises(NoAnswerError, match="then add it: ssh -F") as raised:
         await laptop.log_in(laptop.endpoint(config))
-    command = refusal.value.detail.partition("then add it: ")[2].replace("Checking=ask", "Checking=accept-new")
+    command = raised.value.detail.partition("then add it: ")[2].replace("Checking=ask", "Checking=accept-new")
     subprocess.run(["sh", "-c", command], stdin=subprocess.DEVNULL, capture_output=True, check=True)
     assert await laptop.log_in(laptop.endpoint(config))
 
@@ -257,11 +257,11 @@ async def test_lookups_are_concurrent_and_bounded(laptop: Laptop, tmp_path: Path
     )
     config, port = laptop.config(f'HostName 127.0.0.1\nMatch exec "sh {probe}"'), free_port()
     hosts = [host(laptop.server, name=f"m{n}", address=f"m{n}", port=port, config=str(config)) for n in range(12)]
-    async with Fleet(inventory(*hosts), TEXTS, None, patience=PATIENT) as fleet:
-        await fleet.open([master.name for master in hosts])
-    steps = [int(mark) for mark in marks.read_text().split()]
-    assert steps.count(1) == len(hosts)
-    assert max(sum(steps[:end]) for end in range(len(steps))) == MOST_LOOKUPS
+    async with Fleet(inventory(*hosts), TEXTS, None, patience=LONG_TIMEOUTS) as pool:
+        await pool.open([master.name for master in hosts])
+    deltas = [int(mark) for mark in marks.read_text().split()]
+    assert deltas.count(1) == len(hosts)
+    assert max(sum(deltas[:end]) for end in range(len(deltas))) == MOST_LOOKUPS
 
 
 async def test_open_files_limit_is_raised(laptop: Laptop) -> None:

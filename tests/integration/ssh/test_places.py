@@ -1,4 +1,4 @@
-"""Backups and snapshots in every kind of place, each behind a real server: one suite for all."""
+"""One suite for backups and snapshots in every kind of location, each behind a real server."""
 
 from __future__ import annotations
 
@@ -55,46 +55,46 @@ KINDS = ("folder", "sftp", "s3")
 
 @pytest.fixture
 def home(tmp_path: Path, sshd: Sshd, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """An operator's home folder, whose ssh_config knows the server."""
-    folder = tmp_path / "home"
-    (folder / ".ssh").mkdir(parents=True)
+    """An operator's home directory, with an ssh_config entry for the server."""
+    directory = tmp_path / "home"
+    (directory / ".ssh").mkdir(parents=True)
     config = f"Host 127.0.0.1\n IdentityFile {sshd.key}\n UserKnownHostsFile {sshd.known_hosts}\n"
-    (folder / ".ssh" / "config").write_text(config)
-    monkeypatch.setenv("HOME", str(folder))
+    (directory / ".ssh" / "config").write_text(config)
+    monkeypatch.setenv("HOME", str(directory))
     monkeypatch.setenv("TMPDIR", str(tmp_path))
     monkeypatch.delenv("SSH_AUTH_SOCK", raising=False)
-    return folder
+    return directory
 
 
 @dataclass
-class Site:
-    """A place by its address, with its files for inspection: ``files`` is None for an object store."""
+class BackupSite:
+    """A backup location. ``files`` is its directory for direct inspection, or None for an object store."""
 
     address: str
     files: Path | None
 
 
 @pytest.fixture(params=KINDS)
-def site(request: pytest.FixtureRequest, tmp_path: Path, home: Path, monkeypatch: pytest.MonkeyPatch) -> Site:
+def site(request: pytest.FixtureRequest, tmp_path: Path, home: Path, monkeypatch: pytest.MonkeyPatch) -> BackupSite:
     files = tmp_path / "kept" / "here"
     if request.param == "folder":
-        return Site(str(files), files)
+        return BackupSite(str(files), files)
     if request.param == "sftp":
-        return Site(sftp(request.getfixturevalue("sshd"), files), files)
+        return BackupSite(sftp_url(request.getfixturevalue("sshd"), files), files)
     server: Swift = request.getfixturevalue("swift")
     for name, value in server.environment.items():
         monkeypatch.setenv(name, value)
-    return Site(f"s3://backups/{tmp_path.name}/{os.getpid()}", None)
+    return BackupSite(f"s3://backups/{tmp_path.name}/{os.getpid()}", None)
 
 
-def sftp(server: Sshd, path: Path) -> str:
+def sftp_url(server: Sshd, path: Path) -> str:
     return f"sftp://{login_name()}@127.0.0.1:{server.port}{path}"
 
 
-def facts(content: bytes) -> BackupFacts:
+def backup_metadata(content: bytes) -> BackupFacts:
     view = masters(1, quorum=True)["master-1"]
-    sums = {"size_bytes": len(content), "sha256": hashlib.sha256(content).hexdigest()}
-    return describe_backup(CLUSTER, "2026-11-23T03:00:07Z", view, snapshot_facts(1).model_copy(update=sums))
+    size_and_hash = {"size_bytes": len(content), "sha256": hashlib.sha256(content).hexdigest()}
+    return describe_backup(CLUSTER, "2026-11-23T03:00:07Z", view, snapshot_facts(1).model_copy(update=size_and_hash))
 
 
 async def chunks(content: bytes) -> AsyncIterator[bytes]:
@@ -102,67 +102,74 @@ async def chunks(content: bytes) -> AsyncIterator[bytes]:
         yield content[start : start + (1 << 20)]
 
 
-async def keep(store: BackupStore, spool: Spool, name: str, content: bytes = CONTENT, *, told: bytes = CONTENT) -> str:
-    """Keep ``content`` as a backup whose facts describe ``told``."""
+async def store_backup(
+    store: BackupStore, spool: Spool, name: str, content: bytes = CONTENT, *, described: bytes = CONTENT
+) -> str:
+    """Store ``content`` as a backup whose metadata describes ``described``."""
     await spool.receive(name, chunks(content), lambda _: None)
-    return await store.keep(name, spool.part(name), facts(told), lambda _: None)
+    return await store.keep(name, spool.part(name), backup_metadata(described), lambda _: None)
 
 
-async def test_backup_is_kept_listed_read_and_removed(site: Site) -> None:
+async def test_backup_is_stored_listed_read_and_removed(site: BackupSite) -> None:
     async with open_store(parse_destination(site.address)) as (store, spool):
-        address = await keep(store, spool, FIRST)
-        await keep(store, spool, SECOND)
-        assert [(it.name, it.good) for it in await store.backups(CLUSTER)] == [(FIRST, True), (SECOND, True)]
+        address = await store_backup(store, spool, FIRST)
+        await store_backup(store, spool, SECOND)
+        assert [(backup.name, backup.good) for backup in await store.backups(CLUSTER)] == [
+            (FIRST, True),
+            (SECOND, True),
+        ]
         assert await store.backups("prod") == ()
-        assert [it.facts for it in await backups_at(parse_location(site.address), None)] == [facts(CONTENT)] * 2
+        assert [backup.facts for backup in await backups_at(parse_location(site.address), None)] == [
+            backup_metadata(CONTENT)
+        ] * 2
         assert address == f"{site.address}/{FIRST}.db"
         await store.remove(f"{SECOND}.db")
         await store.remove(f"{SECOND}.db")
-        assert [it.name for it in await store.backups(CLUSTER)] == [FIRST]
-    async with located(parse_location(address), QuietReporter()) as found:
-        assert found.path.read_bytes() == CONTENT
-        assert found.address == address
-        assert read_facts(found.facts) == facts(CONTENT)
-        assert stat.S_IMODE(found.path.stat().st_mode) == 0o600
-        here = found.path
-    assert here.exists() == (site.address == str(site.files)), "what was brought here is gone with the command"
+        assert [backup.name for backup in await store.backups(CLUSTER)] == [FIRST]
+    async with located(parse_location(address), QuietReporter()) as snapshot:
+        assert snapshot.path.read_bytes() == CONTENT
+        assert snapshot.address == address
+        assert read_facts(snapshot.facts) == backup_metadata(CONTENT)
+        assert stat.S_IMODE(snapshot.path.stat().st_mode) == 0o600
+        local_path = snapshot.path
+    assert local_path.exists() == (site.address == str(site.files)), "a downloaded copy is deleted afterwards"
     if site.files:
-        assert sorted(it.name for it in site.files.iterdir()) == [f"{FIRST}.db", f"{FIRST}.json"]
-        assert {stat.S_IMODE(it.stat().st_mode) for it in site.files.iterdir()} == {0o600}
+        assert sorted(path.name for path in site.files.iterdir()) == [f"{FIRST}.db", f"{FIRST}.json"]
+        assert {stat.S_IMODE(path.stat().st_mode) for path in site.files.iterdir()} == {0o600}
         assert stat.S_IMODE(site.files.stat().st_mode) == 0o700
 
 
-async def test_packed_backup_is_kept_listed_and_read_with_its_key(
-    site: Site, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+async def test_encrypted_backup_is_stored_listed_and_read_with_its_key(
+    site: BackupSite, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     key, recipient = make_age_key(tmp_path / "key.txt")
-    snapshot = CORPUS.read_bytes()
+    content = CORPUS.read_bytes()
     async with open_store(parse_destination(site.address)) as (store, spool):
-        await spool.receive(FIRST, chunks(snapshot), lambda _: None)
-        packed = pack(spool.part(FIRST), packing_of("zstd", [recipient]))
-        told = facts(snapshot).model_copy(update={"packed": packed})
-        address = await store.keep(FIRST, spool.part(FIRST), told, lambda _: None)
+        await spool.receive(FIRST, chunks(content), lambda _: None)
+        file_facts = pack(spool.part(FIRST), packing_of("zstd", [recipient]))
+        metadata = backup_metadata(content).model_copy(update={"packed": file_facts})
+        address = await store.keep(FIRST, spool.part(FIRST), metadata, lambda _: None)
         assert address == f"{site.address}/{FIRST}.db.zst.age"
-        (kept,) = await store.backups(CLUSTER)
-        assert (kept.name, kept.file, kept.good) == (FIRST, f"{FIRST}.db.zst.age", True)
+        (stored,) = await store.backups(CLUSTER)
+        assert (stored.name, stored.file, stored.good) == (FIRST, f"{FIRST}.db.zst.age", True)
     monkeypatch.setenv(IDENTITY, str(key))
-    async with located(parse_location(address), QuietReporter()) as found:
-        assert found.path.read_bytes() == snapshot
-        assert read_facts(found.facts) == told
+    async with located(parse_location(address), QuietReporter()) as snapshot:
+        assert snapshot.path.read_bytes() == content
+        assert read_facts(snapshot.facts) == metadata
     async with open_store(parse_destination(site.address)) as (store, _):
-        await store.remove(kept.file)
+        await store.remove(stored.file)
         assert await store.backups() == ()
 
 
-async def test_another_file_of_a_backup_is_kept_and_removed_with_it(site: Site) -> None:
+async def test_extra_file_is_stored_and_removed_with_its_backup(site: BackupSite) -> None:
     name = f"{FIRST}.secrets.tar.age"
     async with open_store(parse_destination(site.address)) as (store, spool):
-        await keep(store, spool, FIRST)
+        await store_backup(store, spool, FIRST)
         await spool.receive(name, chunks(b"encrypted"), lambda _: None)
         sent = FileFacts(size_bytes=9, sha256=hashlib.sha256(b"encrypted").hexdigest())
         address = await store.add(name, spool.part(name), sent, lambda _: None)
         assert address == f"{site.address}/{name}"
-        assert [it.name for it in await store.backups()] == [FIRST]
+        assert [backup.name for backup in await store.backups()] == [FIRST]
     async with open_location(parse_location(address)) as stored:
         assert b"".join([chunk async for chunk in stored.chunks()]) == b"encrypted"
     async with open_store(parse_destination(site.address)) as (store, _):
@@ -172,122 +179,122 @@ async def test_another_file_of_a_backup_is_kept_and_removed_with_it(site: Site) 
             await stored.size_bytes()
 
 
-async def test_snapshot_without_facts(site: Site) -> None:
+async def test_snapshot_without_metadata_is_read(site: BackupSite) -> None:
     async with open_store(parse_destination(site.address)) as (store, spool):
-        address = await keep(store, spool, FIRST)
+        address = await store_backup(store, spool, FIRST)
     if site.files:
         (site.files / f"{FIRST}.json").unlink()
-        async with located(parse_location(address), QuietReporter()) as found:
-            assert found.facts == b""
+        async with located(parse_location(address), QuietReporter()) as snapshot:
+            assert snapshot.facts == b""
     else:
-        place = parse_location(f"{site.address}/none.db")
-        assert isinstance(place, Objects)
-        assert await ObjectFiles(place).facts() == b""
+        location = parse_location(f"{site.address}/none.db")
+        assert isinstance(location, Objects)
+        assert await ObjectFiles(location).facts() == b""
 
 
-async def test_snapshot_on_master_is_read_with_its_facts(home: Path, sshd: Sshd, tmp_path: Path) -> None:
-    """A master's folder as scheduled backups leave it; one snapshot there has no facts."""
+async def test_snapshot_on_master_is_read_with_its_metadata(home: Path, sshd: Sshd, tmp_path: Path) -> None:
+    """The directory looks as scheduled backups leave it, except that one snapshot has no metadata."""
     declared = inventory(host(sshd))
     for name in ("with facts.db", "without.db"):
         (tmp_path / name).write_bytes(CONTENT)
-    (tmp_path / "with facts.json").write_text(facts_text(facts(CONTENT)))
-    async with Fleet(declared, read_templates(), None) as fleet:
-        opened = await fleet.open(["master-1"])
+    (tmp_path / "with facts.json").write_text(facts_text(backup_metadata(CONTENT)))
+    async with Fleet(declared, read_templates(), None) as pool:
+        opened = await pool.open(["master-1"])
         cluster = Cluster(
             declared, KUBLR, Scripts(read_templates()), Connections.of(opened), SystemClock(), QuietReporter()
         )
-        for name, expected in (("with facts.db", facts(CONTENT)), ("without.db", None)):
-            async with located(parse_location(f"master-1:{tmp_path}/{name}"), QuietReporter(), cluster) as found:
-                assert found.path.read_bytes() == CONTENT
-                assert (read_facts(found.facts) if found.facts else None) == expected
+        for name, expected in (("with facts.db", backup_metadata(CONTENT)), ("without.db", None)):
+            async with located(parse_location(f"master-1:{tmp_path}/{name}"), QuietReporter(), cluster) as snapshot:
+                assert snapshot.path.read_bytes() == CONTENT
+                assert (read_facts(snapshot.facts) if snapshot.facts else None) == expected
         (tmp_path / "without.db.sha256").write_text("0" * 64)
         with pytest.raises(RefusedError, match="does not match its checksum file"):
             async with located(parse_location(f"master-1:{tmp_path}/without.db"), QuietReporter(), cluster):
                 pass
 
 
-async def test_the_newest_backup_in_a_folder_of_a_master_is_found(home: Path, sshd: Sshd, tmp_path: Path) -> None:
+async def test_newest_backup_in_master_directory_is_chosen(home: Path, sshd: Sshd, tmp_path: Path) -> None:
     declared = inventory(host(sshd, state=tmp_path)).model_copy(update={"cluster": CLUSTER})
-    folder = tmp_path / "backups"
-    (tmp_path / f"backup-{CLUSTER}.sh").write_text(f"state='{tmp_path}' folder='{folder}'")  # its schedule
-    folder.mkdir()
+    directory = tmp_path / "backups"
+    (tmp_path / f"backup-{CLUSTER}.sh").write_text(f"state='{tmp_path}' folder='{directory}'")  # the schedule's script
+    directory.mkdir()
     for name in (FIRST, SECOND):
-        (folder / f"{name}.db").write_bytes(CONTENT)
-        (folder / f"{name}.json").write_text(facts_text(facts(CONTENT)))
-    (folder / "notes.db").write_text("no backup")
-    async with Fleet(declared, read_templates(), None) as fleet:
-        opened = await fleet.open(["master-1"])
+        (directory / f"{name}.db").write_bytes(CONTENT)
+        (directory / f"{name}.json").write_text(facts_text(backup_metadata(CONTENT)))
+    (directory / "notes.db").write_text("no backup")
+    async with Fleet(declared, read_templates(), None) as pool:
+        opened = await pool.open(["master-1"])
         cluster = Cluster(
             declared, KUBLR, Scripts(read_templates()), Connections.of(opened), SystemClock(), QuietReporter()
         )
-        for wanted in (f"master-1:{folder}/", "latest"):
-            assert str(await choose(parse_snapshot(wanted), cluster)) == f"master-1:{folder}/{SECOND}.db"
-        found = await backups_at(parse_location(f"master-1:{folder}"), cluster)
-        assert [(it.name, it.good) for it in found] == [("notes", False), (FIRST, True), (SECOND, True)]
-        lone = tmp_path / "openshift/snapshot_2026-11-23_030007.db"
-        lone.parent.mkdir()
-        lone.write_bytes(CONTENT)
-        assert str(await choose(parse_snapshot(str(lone.parent)), cluster)) == str(lone)
+        for wanted in (f"master-1:{directory}/", "latest"):
+            assert str(await choose(parse_snapshot(wanted), cluster)) == f"master-1:{directory}/{SECOND}.db"
+        backups = await backups_at(parse_location(f"master-1:{directory}"), cluster)
+        assert [(backup.name, backup.good) for backup in backups] == [("notes", False), (FIRST, True), (SECOND, True)]
+        only_snapshot = tmp_path / "openshift/snapshot_2026-11-23_030007.db"
+        only_snapshot.parent.mkdir()
+        only_snapshot.write_bytes(CONTENT)
+        assert str(await choose(parse_snapshot(str(only_snapshot.parent)), cluster)) == str(only_snapshot)
         with pytest.raises(UsageError, match="master-1: cannot list /none"):
             await backups_at(parse_location("master-1:/none"), cluster)
 
 
-async def test_altered_upload_is_not_kept(site: Site) -> None:
-    """The folder is exempt: there the same file that was hashed and read is renamed."""
+async def test_altered_upload_is_discarded(site: BackupSite) -> None:
+    """A local directory is exempt, because there the very file that was hashed and read is renamed."""
     if site.address == str(site.files):
         return
     async with open_store(parse_destination(site.address)) as (store, spool):
-        await keep(store, spool, FIRST)
+        await store_backup(store, spool, FIRST)
         for wrong in (CONTENT[:-1], b"x" + CONTENT[1:]):
             with pytest.raises(OrchestratorError, match="differs from the sent one"):
-                await keep(store, spool, SECOND, wrong)
-        assert [it.name for it in await store.backups(CLUSTER)] == [FIRST]
+                await store_backup(store, spool, SECOND, wrong)
+        assert [backup.name for backup in await store.backups(CLUSTER)] == [FIRST]
     if site.files:
-        assert not [it for it in site.files.iterdir() if it.suffix in (".part", ".db") and it.stem != FIRST]
+        assert not [path for path in site.files.iterdir() if path.suffix in (".part", ".db") and path.stem != FIRST]
 
 
-async def test_missing_snapshot_is_reported(site: Site) -> None:
+async def test_missing_snapshot_is_reported(site: BackupSite) -> None:
     async with open_store(parse_destination(site.address)) as (store, spool):
-        await keep(store, spool, FIRST)
+        await store_backup(store, spool, FIRST)
     if site.address == str(site.files):
-        return  # the reader of a local file reports that
+        return  # a missing local file is reported when it is read
     with pytest.raises(UsageError, match="cannot read"):
         async with located(parse_location(f"{site.address}/none.db"), QuietReporter()):
             pass
 
 
-async def test_existing_backup_is_not_overwritten(site: Site) -> None:
+async def test_existing_backup_is_not_overwritten(site: BackupSite) -> None:
     if site.address == str(site.files):
-        return  # there is one spool and one name, so the second call has the newer content
+        return  # locally there is one spool and one name, so the second call holds the newer content
     async with open_store(parse_destination(site.address)) as (store, spool):
-        await keep(store, spool, FIRST)
+        await store_backup(store, spool, FIRST)
         with pytest.raises(OrchestratorError):
-            await keep(store, spool, FIRST)
-        assert [it.good for it in await store.backups(CLUSTER)] == [True]
+            await store_backup(store, spool, FIRST)
+        assert [backup.good for backup in await store.backups(CLUSTER)] == [True]
 
 
-def test_stored_snapshot_is_inspected(site: Site, tmp_path: Path) -> None:
-    """The program itself reads it, with its own temporary folder, and leaves nothing there."""
+def test_stored_snapshot_is_inspected(site: BackupSite, tmp_path: Path) -> None:
+    """The real command reads the snapshot through its own temporary directory and leaves nothing there."""
     path = make_snapshot(tmp_path / "snapshots", keys=50, value_bytes=100)
 
-    async def bring() -> str:
+    async def upload() -> str:
         async with open_store(parse_destination(site.address)) as (store, spool):
-            return await keep(store, spool, FIRST, path.read_bytes(), told=path.read_bytes())
+            return await store_backup(store, spool, FIRST, path.read_bytes(), described=path.read_bytes())
 
-    address = asyncio.run(bring())
+    address = asyncio.run(upload())
     argv = [str(Path(sys.executable).with_name("orchestrator")), "snapshot", "inspect", address, "--json"]
-    ended = subprocess.run(argv, capture_output=True, text=True, check=False)
-    assert ended.returncode == 0, ended.stderr
-    told = json.loads(ended.stdout)
-    assert (told["path"], told["snapshot"]["sha256"]) == (address, hashlib.sha256(path.read_bytes()).hexdigest())
+    result = subprocess.run(argv, capture_output=True, text=True, check=False)
+    assert result.returncode == 0, result.stderr
+    report = json.loads(result.stdout)
+    assert (report["path"], report["snapshot"]["sha256"]) == (address, hashlib.sha256(path.read_bytes()).hexdigest())
     assert not list(tmp_path.glob("orchestrator/*"))
 
 
-async def test_unknown_host_key_refuses_store(home: Path, sshd: Sshd, tmp_path: Path) -> None:
+async def test_store_with_unknown_host_key_is_refused(home: Path, sshd: Sshd, tmp_path: Path) -> None:
     config = home / ".ssh" / "config"
     config.write_text(f"{config.read_text()} StrictHostKeyChecking no\n".replace(str(sshd.known_hosts), "none"))
     with pytest.raises(UnreachableError, match="host key"):
-        async with open_store(parse_destination(sftp(sshd, tmp_path / "kept"))):
+        async with open_store(parse_destination(sftp_url(sshd, tmp_path / "kept"))):
             pass
     assert not (tmp_path / "kept").exists()
 
@@ -297,7 +304,7 @@ async def test_refused_login_is_reported(home: Path, sshd: Sshd, tmp_path: Path)
     config = home / ".ssh" / "config"
     config.write_text(config.read_text().replace(str(sshd.key), str(home / "other")))
     with pytest.raises(LoginError, match="refused"):
-        async with open_store(parse_destination(sftp(sshd, tmp_path / "kept"))):
+        async with open_store(parse_destination(sftp_url(sshd, tmp_path / "kept"))):
             pass
 
 
@@ -307,14 +314,12 @@ async def test_wrong_credentials_are_reported_but_not_printed(
     for name, value in {**swift.environment, "AWS_SECRET_ACCESS_KEY": "another-secret"}.items():
         monkeypatch.setenv(name, value)
     async with open_store(parse_destination("s3://backups/wrong")) as (store, spool):
-        with pytest.raises(LoginError) as told:
-            await keep(store, spool, FIRST)
-    assert "another-secret" not in f"{told.value} {told.value.next_step}"
+        with pytest.raises(LoginError) as raised:
+            await store_backup(store, spool, FIRST)
+    assert "another-secret" not in f"{raised.value} {raised.value.next_step}"
 
 
-async def test_plain_http_needs_permission_of_environment(
-    home: Path, swift: Swift, monkeypatch: pytest.MonkeyPatch
-) -> None:
+async def test_plain_http_requires_aws_allow_http(home: Path, swift: Swift, monkeypatch: pytest.MonkeyPatch) -> None:
     for name, value in swift.environment.items():
         monkeypatch.setenv(name, value)
     monkeypatch.delenv("AWS_ALLOW_HTTP")
@@ -323,7 +328,7 @@ async def test_plain_http_needs_permission_of_environment(
             pass
 
 
-async def test_checksum_file_is_verified(site: Site) -> None:
+async def test_checksum_file_is_verified(site: BackupSite) -> None:
     async with open_store(parse_destination(site.address)) as (store, spool):
         for name, recorded in (("good.db", b"data"), ("bad.db", b"other")):
             line = f"{hashlib.sha256(recorded).hexdigest()}  {name}\n".encode()
@@ -331,21 +336,21 @@ async def test_checksum_file_is_verified(site: Site) -> None:
                 sha256 = await spool.receive(file, chunks(content), lambda _: None)
                 sent = FileFacts(size_bytes=len(content), sha256=sha256)
                 await store.add(file, spool.part(file), sent, lambda _: None)
-    async with located(parse_location(f"{site.address}/good.db"), QuietReporter()) as found:
-        assert found.path.read_bytes() == b"data"
+    async with located(parse_location(f"{site.address}/good.db"), QuietReporter()) as snapshot:
+        assert snapshot.path.read_bytes() == b"data"
     with pytest.raises(RefusedError, match="does not match its checksum file"):
         async with located(parse_location(f"{site.address}/bad.db"), QuietReporter()):
             pass
 
 
-async def test_sftp_upload_stays_if_it_cannot_be_read_back(
+async def test_sftp_upload_is_kept_if_it_cannot_be_read_back(
     home: Path, sshd: Sshd, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def unreadable(*_: object) -> None:
         raise asyncssh.SFTPPermissionDenied("Permission denied")
 
     monkeypatch.setattr(SftpFiles, "_pieces", unreadable)
-    async with open_store(parse_destination(sftp(sshd, tmp_path / "kept"))) as (store, spool):
+    async with open_store(parse_destination(sftp_url(sshd, tmp_path / "kept"))) as (store, spool):
         with pytest.raises(OrchestratorError, match="cannot be read back: Permission denied"):
-            await keep(store, spool, FIRST, b"data", told=b"data")
+            await store_backup(store, spool, FIRST, b"data", described=b"data")
     assert (tmp_path / "kept" / f"{FIRST}.part").read_bytes() == b"data"

@@ -1,4 +1,4 @@
-"""A file from host to host: three hosts behind their own OpenSSH servers, and failures between them."""
+"""Relaying a file between three hosts, each behind its own OpenSSH server, with injected failures."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ pytestmark = pytest.mark.e2e  # the relay writes below /run
 
 NAMES = ("one", "two", "three")
 RUN = f"run-{os.getpid()}"
-"""All hosts here, and other test runs, share this machine's /run."""
+"""Unique, because all hosts here and any concurrent test runs share this machine's /run."""
 FIRST = "1-aaaa"
 
 
@@ -47,27 +47,29 @@ def run_of(name: str) -> str:
 
 
 @dataclass
-class Site:
-    """Three hosts. They share this machine's /run, so each has its own run. ``hostile`` are shell functions that take
-    the place of ours on a host."""
+class RelaySite:
+    """Three hosts. They share this machine's /run, so each uses its own run id.
 
-    folder: Path
+    ``hostile`` maps a host's name to shell functions that override the product's on that host.
+    """
+
+    directory: Path
     servers: dict[str, Sshd]
     remotes: dict[str, SshRemote] = field(default_factory=dict)
     hostile: dict[str, str] = field(default_factory=dict)
     notes: list[str] = field(default_factory=list)
-    moved: dict[str, list[int]] = field(default_factory=dict)
+    progress: dict[str, list[int]] = field(default_factory=dict)
 
     @property
     def links(self) -> tuple[Link, ...]:
-        return tuple(self.link(giver, taker) for giver in NAMES for taker in NAMES if giver != taker)
+        return tuple(self.link(sender, receiver) for sender in NAMES for receiver in NAMES if sender != receiver)
 
-    def link(self, giver: str, taker: str) -> Link:
-        server = self.servers[taker]
+    def link(self, sender: str, receiver: str) -> Link:
+        server = self.servers[receiver]
         kind, key, *_ = (server.folder / "host_key.pub").read_text().split()
         return Link(
-            giver=giver,
-            taker=taker,
+            giver=sender,
+            taker=receiver,
             address="127.0.0.1",
             port=server.port,
             login=login_name(),
@@ -76,7 +78,7 @@ class Site:
         )
 
     def path(self, name: str) -> Path:
-        return self.folder / name / run_of(name) / "snapshot.db"
+        return self.directory / name / run_of(name) / "snapshot.db"
 
     def keys(self, name: str) -> bytes:
         return (self.servers[name].folder / "authorized_keys").read_bytes()
@@ -97,62 +99,62 @@ class Site:
     async def bring(self, transfers: Transfers, source: Source, names: tuple[str, ...] = NAMES) -> dict[str, Outcome]:
         sha256 = await source.sha256(source.size_bytes)
 
-        async def one(name: str) -> Outcome:
+        async def bring_to(name: str) -> Outcome:
             push = Push(path=str(self.path(name)), sha256=sha256, size_bytes=source.size_bytes)
-            told = self.moved.setdefault(name, [])
+            reported = self.progress.setdefault(name, [])
 
-            async def opened() -> Source:
+            async def open_source() -> Source:
                 return source
 
-            return await transfers.bring(name, push, opened, lambda done, total: told.append(done))
+            return await transfers.bring(name, push, open_source, lambda done, total: reported.append(done))
 
         try:
             async with asyncio.timeout(90):
-                return dict(zip(names, await asyncio.gather(*(one(name) for name in names)), strict=True))
+                return dict(zip(names, await asyncio.gather(*(bring_to(name) for name in names)), strict=True))
         finally:
             await transfers.close()
 
 
 @pytest.fixture(scope="module")
-def servers(public_folder: Path) -> Iterator[dict[str, Sshd]]:
-    made = {name: Sshd.make(public_folder / f"relay-{name}") for name in NAMES}
-    yield made
-    for server in made.values():
+def servers(public_directory: Path) -> Iterator[dict[str, Sshd]]:
+    by_name = {name: Sshd.make(public_directory / f"relay-{name}") for name in NAMES}
+    yield by_name
+    for server in by_name.values():
         server.stop()
 
 
 @pytest.fixture
-async def site(request: pytest.FixtureRequest, servers: dict[str, Sshd], tmp_path: Path) -> AsyncIterator[Site]:
-    """A parameter replaces parts of the patience with hosts."""
+async def site(request: pytest.FixtureRequest, servers: dict[str, Sshd], tmp_path: Path) -> AsyncIterator[RelaySite]:
+    """Three connected hosts. An indirect parameter overrides some of the timeouts."""
     hosts = [host(servers[name], state=tmp_path / name, name=name, node=name) for name in NAMES]
     patience = replace(HASTE, **getattr(request, "param", {}))
-    async with Fleet(inventory(*hosts), TEXTS, None, patience=patience) as fleet:
-        site = Site(tmp_path, servers)
-        for name, remote in (await fleet.open(NAMES)).items():
+    async with Fleet(inventory(*hosts), TEXTS, None, patience=patience) as pool:
+        site = RelaySite(tmp_path, servers)
+        for name, remote in (await pool.open(NAMES)).items():
             assert isinstance(remote, SshRemote), remote
             site.remotes[name] = remote
         await site.settle(FIRST)
         before = {name: site.keys(name) for name in NAMES}
         yield site
-    await until(lambda: leftovers(tmp_path) == [])  # cut processes end within a moment
-    assert {name: site.keys(name) for name in NAMES} == before, "every authorized_keys is as it was"
+    await until(lambda: leftovers(tmp_path) == [])  # disconnected processes take a moment to exit
+    assert {name: site.keys(name) for name in NAMES} == before, "every authorized_keys file is unchanged"
 
 
-def leftovers(folder: Path) -> list[Path]:
-    """Return files that no transfer may leave behind."""
-    found = [path for name in NAMES for path in paths_below(folder / name)]
-    return [path for path in found if "relay." in str(path) or ".part" in str(path)] + [
+def leftovers(directory: Path) -> list[Path]:
+    """Return the temporary files that a transfer should have removed."""
+    paths = [path for name in NAMES for path in paths_below(directory / name)]
+    return [path for path in paths if "relay." in str(path) or ".part" in str(path)] + [
         *Path("/run").glob(f"orchestrator-{RUN}-*")
     ]
 
 
-def text(path: Path, size_bytes: int, seed: int = 1) -> Path:
-    """Write text that compresses about five times, like etcd's content."""
-    chance = random.Random(seed)
-    words = [bytes(chance.choices(range(97, 123), k=chance.randint(3, 12))) for _ in range(500)]
+def write_sample_file(path: Path, size_bytes: int, seed: int = 1) -> Path:
+    """Write text that compresses about 5:1, like etcd's data."""
+    rng = random.Random(seed)
+    words = [bytes(rng.choices(range(97, 123), k=rng.randint(3, 12))) for _ in range(500)]
     with path.open("wb") as file:
         while file.tell() < size_bytes:
-            file.write(b" ".join(chance.choices(words, k=2000)) + chance.randbytes(800))
+            file.write(b" ".join(rng.choices(words, k=2000)) + rng.randbytes(800))
         file.truncate(size_bytes)
     return path
 
@@ -161,23 +163,23 @@ def sha256(path: Path) -> str:
     return hashlib.sha256(path.read_bytes()).hexdigest()
 
 
-def whole(site: Site, source: Path) -> bool:
+def all_hosts_have(site: RelaySite, source: Path) -> bool:
     return all(sha256(site.path(name)) == sha256(source) for name in NAMES)
 
 
 @pytest.mark.parametrize("packing", list(Packing))
-async def test_laptop_sends_once_and_every_host_gets_file(site: Site, packing: Packing) -> None:
-    source = Counting(text(site.folder / "source", 20_000_000))
+async def test_laptop_sends_once_and_every_host_gets_file(site: RelaySite, packing: Packing) -> None:
+    source = CountingSource(write_sample_file(site.directory / "source", 20_000_000))
     outcomes = await site.bring(site.transfers(relay=Relay(packing=packing, links=site.links)), source)
     assert {outcome.ended for outcome in outcomes.values()} == {Ended.DONE}
-    assert whole(site, site.folder / "source")
+    assert all_hosts_have(site, site.directory / "source")
     assert source.read_bytes == source.size_bytes
-    assert all(told[-1] == source.size_bytes for told in site.moved.values())
+    assert all(reported[-1] == source.size_bytes for reported in site.progress.values())
     assert site.notes == []
 
 
-class Counting(FileSource):
-    """Counts the bytes read; ``then`` is called once ``at`` bytes were read."""
+class CountingSource(FileSource):
+    """A source that counts the bytes read and calls ``then`` once, after ``at`` bytes."""
 
     def __init__(self, path: Path, at: int = 0, then: Callable[[], object] = lambda: None) -> None:
         super().__init__(path)
@@ -193,19 +195,19 @@ class Counting(FileSource):
                 self._then()
 
 
-async def test_host_with_file_gets_nothing_and_passes_it_on(site: Site) -> None:
-    path = text(site.folder / "source", 20_000_000)
+async def test_host_that_already_has_file_forwards_it(site: RelaySite) -> None:
+    path = write_sample_file(site.directory / "source", 20_000_000)
     shutil.copy(path, site.path("two"))
-    source = Counting(path)
+    source = CountingSource(path)
     outcomes = await site.bring(site.transfers(), source)
     assert {outcome.ended for outcome in outcomes.values()} == {Ended.DONE}
-    assert whole(site, path)
+    assert all_hosts_have(site, path)
     assert source.read_bytes == 0
 
 
-async def test_giver_with_changed_file_is_replaced(site: Site) -> None:
-    path = text(site.folder / "source", 3_000_000)
-    changed = site.folder / "changed.db"
+async def test_sender_with_changed_file_is_replaced(site: RelaySite) -> None:
+    path = write_sample_file(site.directory / "source", 3_000_000)
+    changed = site.directory / "changed.db"
     changed.write_bytes(path.read_bytes()[:-1] + b"!")
     source = FileSource(path)
     push = Push(
@@ -216,18 +218,18 @@ async def test_giver_with_changed_file_is_replaced(site: Site) -> None:
         source_path=str(changed),
     )
 
-    async def opened() -> Source:
+    async def open_source() -> Source:
         return source
 
     transfers = site.transfers()
-    outcome = await transfers.bring("two", push, opened, lambda done, total: None)
+    outcome = await transfers.bring("two", push, open_source, lambda done, total: None)
     await transfers.close()
     assert outcome.ended is Ended.DONE
     assert sha256(site.path("two")) == sha256(path)
     assert site.notes == ["one cannot send it to two: nothing intact has arrived"]
 
 
-GIVERS = {
+FAULTY_SENDERS = {
     "other bytes": """as='case $2 in ssh) shift; tr a b | "$@"; exit ;; esac; '$as""",
     "nothing": """as='case $2 in ssh) shift; cat >/dev/null; "$@" </dev/null; exit ;; esac; '$as""",
     "failures without end": "handed_on() { while echo gave 1 no; do sleep 0.01; done; }",
@@ -235,11 +237,13 @@ GIVERS = {
 }
 
 
-@pytest.mark.parametrize("gives", GIVERS)
-async def test_hostile_giver_is_named_and_passed_by(site: Site, gives: str, monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize("fault", FAULTY_SENDERS)
+async def test_faulty_sender_is_reported_and_bypassed(
+    site: RelaySite, fault: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(transfer_module, "STILL_S", 5.0)
-    path = text(site.folder / "source", 3_000_000)
-    site.hostile["one"] = GIVERS[gives]
+    path = write_sample_file(site.directory / "source", 3_000_000)
+    site.hostile["one"] = FAULTY_SENDERS[fault]
     relay = Relay(packing=Packing.NONE, links=site.links)
     outcomes = await site.bring(site.transfers(relay=relay), FileSource(path), NAMES[:2])
     assert {outcome.ended for outcome in outcomes.values()} == {Ended.DONE}
@@ -247,22 +251,22 @@ async def test_hostile_giver_is_named_and_passed_by(site: Site, gives: str, monk
     assert len([note for note in site.notes if note.startswith("one cannot send it to two: ")]) == 1, site.notes
 
 
-async def test_hostile_giver_is_named_also_if_another_takes_over_at_once(site: Site) -> None:
-    path = text(site.folder / "source", 3_000_000)
+async def test_faulty_sender_is_reported_even_if_replaced_immediately(site: RelaySite) -> None:
+    path = write_sample_file(site.directory / "source", 3_000_000)
     ends_last = 'adopt() { sleep 1 && mv "$6" "$4" && echo whole; }'
-    site.hostile["two"] = f"{GIVERS['other bytes']}\n{ends_last}"
+    site.hostile["two"] = f"{FAULTY_SENDERS['other bytes']}\n{ends_last}"
     await site.bring(site.transfers(relay=Relay(packing=Packing.NONE, links=site.links)), FileSource(path))
-    assert whole(site, path)
+    assert all_hosts_have(site, path)
     assert site.notes == ["two cannot send it to three: nothing intact has arrived"]
 
 
 @pytest.mark.parametrize("flood", ["yes >&2", "cat /dev/zero"])
-async def test_host_that_floods_a_chain_holds_up_no_other(
-    site: Site, flood: str, monkeypatch: pytest.MonkeyPatch
+async def test_flooding_host_does_not_block_others(
+    site: RelaySite, flood: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("orchestrator.adapters.ssh.relay.READY_S", 8.0)
     monkeypatch.setattr(transfer_module, "MOST_TRIES", 2)
-    path = text(site.folder / "source", 3_000_000)
+    path = write_sample_file(site.directory / "source", 3_000_000)
     site.hostile["two"] = f"take() {{ {flood}; }}"
     outcomes = await site.bring(site.transfers(), FileSource(path), NAMES[:2])
     assert {name: outcome.ended for name, outcome in outcomes.items()} == {"one": Ended.DONE, "two": Ended.LOST}
@@ -270,110 +274,110 @@ async def test_host_that_floods_a_chain_holds_up_no_other(
         part.unlink()  # left for another attempt to resume from
 
 
-async def test_transfer_that_was_cut_after_its_last_byte_is_finished(site: Site) -> None:
-    source = Counting(text(site.folder / "source", 3_000_000))
-    shutil.copy(site.folder / "source", f"{site.path('one')}.part.0-zzzz.0")
+async def test_transfer_interrupted_after_last_byte_is_completed(site: RelaySite) -> None:
+    source = CountingSource(write_sample_file(site.directory / "source", 3_000_000))
+    shutil.copy(site.directory / "source", f"{site.path('one')}.part.0-zzzz.0")
     outcomes = await site.bring(site.transfers(), source, NAMES[:1])
     assert outcomes["one"].ended is Ended.DONE, outcomes
-    assert (sha256(site.path("one")), source.read_bytes) == (sha256(site.folder / "source"), 0)
+    assert (sha256(site.path("one")), source.read_bytes) == (sha256(site.directory / "source"), 0)
 
 
-async def test_file_with_other_sha256_is_refused(site: Site) -> None:
-    path = text(site.folder / "source", 3_000_000)
+async def test_file_with_wrong_sha256_is_refused(site: RelaySite) -> None:
+    path = write_sample_file(site.directory / "source", 3_000_000)
     push = Push(path=str(site.path("one")), sha256="0" * 64, size_bytes=3_000_000)
 
-    async def opened() -> Source:
+    async def open_source() -> Source:
         return FileSource(path)
 
     transfers = site.transfers()
-    outcome = await transfers.bring("one", push, opened, lambda done, total: None)
+    outcome = await transfers.bring("one", push, open_source, lambda done, total: None)
     await transfers.close()
     assert outcome.ended is Ended.FAILED and sha256(path) in outcome.detail
     for part in site.path("one").parent.glob("*.part.*"):
         part.unlink()  # left for another attempt to resume from
 
 
-async def test_without_links_each_host_gets_file_from_laptop(site: Site) -> None:
-    source = Counting(text(site.folder / "source", 5_000_000))
+async def test_without_links_each_host_gets_file_from_laptop(site: RelaySite) -> None:
+    source = CountingSource(write_sample_file(site.directory / "source", 5_000_000))
     outcomes = await site.bring(site.transfers(relay=Relay(packing=Packing.GZIP)), source)
     assert {outcome.ended for outcome in outcomes.values()} == {Ended.DONE}
-    assert whole(site, site.folder / "source")
+    assert all_hosts_have(site, site.directory / "source")
     assert source.read_bytes == 3 * source.size_bytes
 
 
-async def test_unexpected_host_key_gets_no_byte(site: Site) -> None:
-    path = text(site.folder / "source", 5_000_000)
-    strange = site.link("one", "two").host_key
+async def test_nothing_is_relayed_to_host_with_unexpected_key(site: RelaySite) -> None:
+    path = write_sample_file(site.directory / "source", 5_000_000)
+    wrong_key = site.link("one", "two").host_key
     links = tuple(
-        link.model_copy(update={"host_key": strange}) if link.taker == "three" else link for link in site.links
+        link.model_copy(update={"host_key": wrong_key}) if link.taker == "three" else link for link in site.links
     )
     outcomes = await site.bring(site.transfers(relay=Relay(packing=Packing.ZSTD, links=links)), FileSource(path))
     assert {outcome.ended for outcome in outcomes.values()} == {Ended.DONE}
-    assert whole(site, path)
+    assert all_hosts_have(site, path)
     assert any("three" in note and "erification failed" in note for note in site.notes), site.notes
 
 
-async def test_host_that_cannot_listen_is_named_with_its_own_reason(site: Site) -> None:
-    """Its giver would say only 'Permission denied (publickey)'."""
-    path = text(site.folder / "source", 3_000_000)
+async def test_receiver_that_cannot_listen_reports_its_own_reason(site: RelaySite) -> None:
+    """The sender could report only 'Permission denied (publickey)'."""
+    path = write_sample_file(site.directory / "source", 3_000_000)
     links = tuple(
         link.model_copy(update={"keys": "/dev/null/x"}) if link.taker == "two" else link for link in site.links
     )
     outcomes = await site.bring(site.transfers(relay=Relay(packing=Packing.GZIP, links=links)), FileSource(path))
     assert {outcome.ended for outcome in outcomes.values()} == {Ended.DONE}
-    assert whole(site, path)
+    assert all_hosts_have(site, path)
     assert any("to two: two is not ready: " in note and "cannot add a line" in note for note in site.notes), site.notes
     assert not any("Permission denied" in note for note in site.notes), site.notes
 
 
-async def test_slow_host_does_not_delay_others(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
-    path = text(site.folder / "source", 20_000_000)
+async def test_slow_host_does_not_delay_others(site: RelaySite, monkeypatch: pytest.MonkeyPatch) -> None:
+    path = write_sample_file(site.directory / "source", 20_000_000)
     monkeypatch.setattr(chains, "LATE_S", 3.0)
     monkeypatch.setattr(chains, "LATE", 0.0)
 
-    def stand_still() -> None:
-        (reader,) = paths_below(site.folder / "two", "reader")
+    def suspend_reader() -> None:
+        (reader,) = paths_below(site.directory / "two", "reader")
         os.kill(int(reader.read_text().split()[1]), signal.SIGSTOP)
 
-    source = Counting(path, 10_000_000, stand_still)
+    source = CountingSource(path, 10_000_000, suspend_reader)
     outcomes = await site.bring(site.transfers(limit=2_000_000), source)
     assert {outcome.ended for outcome in outcomes.values()} == {Ended.DONE}
-    assert whole(site, path)
+    assert all_hosts_have(site, path)
     assert site.notes == ["two is slow, and no longer sends to others"]
     assert source.read_bytes == source.size_bytes, "the rest came from a master"
 
 
-async def test_hanging_giver_is_replaced(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
-    path = text(site.folder / "source", 3_000_000)
+async def test_hanging_sender_is_replaced(site: RelaySite, monkeypatch: pytest.MonkeyPatch) -> None:
+    path = write_sample_file(site.directory / "source", 3_000_000)
     monkeypatch.setattr(transfer_module, "STILL_S", 6.0)
-    monkeypatch.setattr(chains, "LATE_S", 60.0)  # or it would count as slow first
-    listening = socket.create_server(("127.0.0.1", 0))  # an sshd that accepts the connection and never answers
+    monkeypatch.setattr(chains, "LATE_S", 60.0)  # otherwise the sender would be classed as slow first
+    listening = socket.create_server(("127.0.0.1", 0))  # accepts the connection and never responds
     dead = site.link("one", "two").model_copy(update={"port": listening.getsockname()[1]})
     links = tuple(dead if (link.giver, link.taker) == ("one", "two") else link for link in site.links)
     outcomes = await site.bring(site.transfers(relay=Relay(packing=Packing.ZSTD, links=links)), FileSource(path))
     listening.close()
     assert {outcome.ended for outcome in outcomes.values()} == {Ended.DONE}
-    assert whole(site, path)
+    assert all_hosts_have(site, path)
     assert any(note == "one cannot send it to two: no data for 6 s" for note in site.notes), site.notes
 
 
-async def test_cut_transfer_sends_little_twice(site: Site) -> None:
-    path = text(site.folder / "source", 40_000_000)
-    source = Counting(path, 20_000_000, site.servers["one"].cut)
+async def test_interrupted_transfer_resends_little(site: RelaySite) -> None:
+    path = write_sample_file(site.directory / "source", 40_000_000)
+    source = CountingSource(path, 20_000_000, site.servers["one"].cut)
     outcomes = await site.bring(site.transfers(limit=4_000_000), source)
     assert {outcome.ended for outcome in outcomes.values()} == {Ended.DONE}
-    assert whole(site, path)
-    assert source.read_bytes <= 1.15 * source.size_bytes  # bytes packed in advance or in flight were read, too
+    assert all_hosts_have(site, path)
+    assert source.read_bytes <= 1.15 * source.size_bytes  # includes bytes compressed ahead or lost in flight
 
 
 @pytest.mark.parametrize("site", [{"unanswered_s": 2}], ids=["impatient"], indirect=True)
-async def test_dead_host_in_the_middle_does_not_stop_others(site: Site) -> None:
-    path = text(site.folder / "source", 30_000_000)
+async def test_dead_host_in_the_middle_does_not_stop_others(site: RelaySite) -> None:
+    path = write_sample_file(site.directory / "source", 30_000_000)
 
     def die() -> None:
         site.servers["two"].stop()
 
-    outcomes = await site.bring(site.transfers(limit=4_000_000), Counting(path, 15_000_000, die))
+    outcomes = await site.bring(site.transfers(limit=4_000_000), CountingSource(path, 15_000_000, die))
     site.servers["two"].start()
     assert {name: outcome.ended for name, outcome in outcomes.items()} == {
         "one": Ended.DONE,
@@ -385,47 +389,46 @@ async def test_dead_host_in_the_middle_does_not_stop_others(site: Site) -> None:
     await site.settle("2-bbbb")
     outcomes = await site.bring(site.transfers("2-bbbb"), FileSource(path))
     assert {outcome.ended for outcome in outcomes.values()} == {Ended.DONE}
-    assert whole(site, path)
+    assert all_hosts_have(site, path)
 
 
-async def test_byte_changed_on_one_host_does_not_reach_the_next(site: Site) -> None:
-    path = text(site.folder / "source", 30_000_000)
+async def test_byte_changed_on_one_host_does_not_reach_the_next(site: RelaySite) -> None:
+    path = write_sample_file(site.directory / "source", 30_000_000)
 
     def flip() -> None:
-        for part in paths_below(site.folder / "two", "snapshot.db.part.*"):
+        for part in paths_below(site.directory / "two", "snapshot.db.part.*"):
             with part.open("r+b") as file:
                 file.seek(1000)
                 file.write(b"?!")
 
-    outcomes = await site.bring(site.transfers(limit=4_000_000), Counting(path, 20_000_000, flip))
+    outcomes = await site.bring(site.transfers(limit=4_000_000), CountingSource(path, 20_000_000, flip))
     assert {outcome.ended for outcome in outcomes.values()} == {Ended.DONE}
-    # The sum covers the stream; the barrier hashes the file on the disk again, after the last rename.
+    # The checksum covers the stream. The barrier hashes the file on disk again after the final rename.
     assert sha256(site.path("one")) == sha256(site.path("three")) == sha256(path)
 
 
-async def test_dead_laptop_leaves_no_key_and_no_process(site: Site) -> None:
-    path = text(site.folder / "source", 60_000_000)
+async def test_dead_laptop_leaves_no_key_and_no_process(site: RelaySite) -> None:
+    path = write_sample_file(site.directory / "source", 60_000_000)
     transfers = site.transfers(limit=2_000_000)
-    bringing = asyncio.create_task(site.bring(transfers, FileSource(path)))
-    while not all(any(done > 5_000_000 for done in site.moved.get(name, ())) for name in NAMES):
+    task = asyncio.create_task(site.bring(transfers, FileSource(path)))
+    while not all(any(done > 5_000_000 for done in site.progress.get(name, ())) for name in NAMES):
         await asyncio.sleep(0.1)
-    assert all(b"orchestrator" not in site.keys(name) for name in NAMES), "the keys were for the beginning only"
+    assert all(b"orchestrator" not in site.keys(name) for name in NAMES), "keys are authorized only while connecting"
     for name in NAMES:
         site.servers[name].cut()
-    bringing.cancel()
-    await asyncio.gather(bringing, return_exceptions=True)
-    await until(
-        lambda: not processes(f"orchestrator-{RUN}", str(site.folder))
-    )  # processes that lost their laptop end on their own
+    task.cancel()
+    await asyncio.gather(task, return_exceptions=True)
+    # Processes that have lost their laptop exit on their own.
+    await until(lambda: not transfer_processes(f"orchestrator-{RUN}", str(site.directory)))
     await site.settle("2-bbbb")
-    source = Counting(path)
-    assert {end.ended for end in (await site.bring(site.transfers("2-bbbb"), source)).values()} == {Ended.DONE}
-    assert whole(site, path)
+    source = CountingSource(path)
+    assert {outcome.ended for outcome in (await site.bring(site.transfers("2-bbbb"), source)).values()} == {Ended.DONE}
+    assert all_hosts_have(site, path)
     assert 0 < source.read_bytes < source.size_bytes
 
 
-async def test_settle_removes_leftovers_of_crash(site: Site) -> None:
-    run = site.folder / "one" / run_of("one")
+async def test_settle_removes_leftovers_of_crash(site: RelaySite) -> None:
+    run = site.directory / "one" / run_of("one")
     pipes = Path(f"/run/orchestrator-{run.name}.1-aaaa-7")
     keys = site.servers["one"].folder / "authorized_keys"
     before = keys.read_bytes()
@@ -442,6 +445,10 @@ async def test_settle_removes_leftovers_of_crash(site: Site) -> None:
     assert not list(run.glob("relay*")) and not pipes.exists()
 
 
-def processes(*marks: str) -> list[str]:
-    """Return the command lines of processes that belong to a transfer with one of these marks, without heartbeats."""
-    return [line[-500:] for line in command_lines() if any(mark in line for mark in marks) and "-heartbeat" not in line]
+def transfer_processes(*markers: str) -> list[str]:
+    """Return the command lines that contain one of the markers, except those of heartbeats."""
+    return [
+        line[-500:]
+        for line in command_lines()
+        if any(marker in line for marker in markers) and "-heartbeat" not in line
+    ]

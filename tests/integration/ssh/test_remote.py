@@ -1,4 +1,4 @@
-"""The contract of Remote for every implementation. The acts are real shell; their effects are files on the host."""
+"""The contract that every `Remote` must meet. Actions are real shell scripts that leave files on the host."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from tests.integration.ssh.conftest import Site
 from tests.integration.ssh.waiting import until
 from tests.support import builders
 
-NASTY = (
+SPECIAL_WORDS = (
     "two words",
     "it's",
     '"quoted"',
@@ -43,8 +43,8 @@ def script(text: str, *args: str, timeout_s: float = 20, leaves_daemon: bool = F
     return Command(("test.sh", *args), text, timeout_s=timeout_s, leaves_daemon=leaves_daemon)
 
 
-def count(path: Path) -> int:
-    """Return how many lines an act has written."""
+def line_count(path: Path) -> int:
+    """Return the number of lines that an action has written to the file."""
     return len(path.read_text().splitlines()) if path.exists() else 0
 
 
@@ -52,52 +52,52 @@ def started(site: Site, step: str, attempt: str) -> Callable[[], bool]:
     return lambda: bool(list(site.state.glob(f"*/steps/{step}/{attempt}/started")))
 
 
-def overtake(site: Site, attempt: str) -> None:
-    """Write that attempt as the newest one, by a rename, as hosts do: a look at that moment sees no empty file."""
+def write_newer_attempt(site: Site, attempt: str) -> None:
+    """Record ``attempt`` as the newest. Use a rename, as hosts do, so that a reader never sees an empty file."""
     newest = site.state / "run" / "attempt"
     part = newest.with_name("attempt.test")
     part.write_text(f"{attempt}\n")
     part.replace(newest)
 
 
-# --- look ------------------------------------------------------------------------------------------------
+# --- probes ----------------------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize("code", [0, 1, 3, 255])
-async def test_look_returns_exit_status_and_output(remote: Remote, code: int) -> None:
+async def test_probe_returns_exit_status_and_output(remote: Remote, code: int) -> None:
     output = await remote.look(script(f"echo out; echo err >&2; exit {code}"))
     assert (output.exit_code, output.stdout, output.stderr) == (code, b"out\n", b"err\n")
 
 
-async def test_missing_program_exits_127(remote: Remote) -> None:
+async def test_missing_executable_exits_127(remote: Remote) -> None:
     assert (await remote.look(Command(("no-such-program",)))).exit_code == 127
 
 
-async def test_program_ended_by_signal_exits_as_in_shell(remote: Remote) -> None:
+async def test_process_killed_by_signal_exits_as_in_shell(remote: Remote) -> None:
     assert (await remote.look(script("kill -9 $$"))).exit_code == 137
 
 
 async def test_argv_arrives_unchanged(remote: Remote) -> None:
-    output = await remote.look(Command(("printf", "%s\\0", *NASTY)))
-    assert output.text.split("\0")[:-1] == list(NASTY)
+    output = await remote.look(Command(("printf", "%s\\0", *SPECIAL_WORDS)))
+    assert output.text.split("\0")[:-1] == list(SPECIAL_WORDS)
 
 
 async def test_script_arguments_arrive_unchanged(remote: Remote) -> None:
-    output = await remote.look(script("printf '%s\\0' \"$@\"", *NASTY))
-    assert output.text.split("\0")[:-1] == list(NASTY)
+    output = await remote.look(script("printf '%s\\0' \"$@\"", *SPECIAL_WORDS))
+    assert output.text.split("\0")[:-1] == list(SPECIAL_WORDS)
 
 
-async def test_script_cannot_read_itself(remote: Remote) -> None:
+async def test_script_cannot_read_its_own_text_from_stdin(remote: Remote) -> None:
     long = "# more than a shell reads at once\n" * 3000
     output = await remote.look(script(f"cat; echo one\n{long}cat; echo two # the end"))
     assert output.stdout == b"one\ntwo\n"
 
 
-async def test_program_has_empty_stdin(remote: Remote) -> None:
+async def test_command_has_empty_stdin(remote: Remote) -> None:
     assert (await remote.look(Command(("cat",), timeout_s=5))).stdout == b""
 
 
-async def test_large_output_arrives_whole(remote: Remote) -> None:
+async def test_large_output_arrives_complete(remote: Remote) -> None:
     output = await remote.look(replace(script("head -c 20000000 /dev/zero | tr '\\0' x"), file_bytes=20_000_000))
     assert output.stdout == b"x" * 20_000_000
 
@@ -107,33 +107,33 @@ async def test_binary_output_arrives_unchanged(remote: Remote) -> None:
     assert output.stdout == b"\xff\x00\x01"
 
 
-async def test_look_that_times_out_ends_on_host(remote: Remote, site: Site) -> None:
-    alive = site.folder / "alive"
+async def test_timed_out_probe_is_killed_on_host(remote: Remote, site: Site) -> None:
+    alive = site.directory / "alive"
     output = await remote.look(script('while :; do date >"$1"; sleep 0.1; done', str(alive), timeout_s=3))
     assert (output.exit_code, output.failure) == (None, Failure.TIMEOUT)
     assert "test.sh" in output.detail and "3 s" in output.detail
-    assert alive.exists(), "it ran"
+    assert alive.exists(), "the probe ran"
     await until(lambda: time.time() - alive.stat().st_mtime > 0.5)
 
 
-async def test_look_is_repeated_when_connection_breaks(remote: Remote, site: Site) -> None:
-    asked = site.folder / "asked"
-    looking = asyncio.create_task(remote.look(script('echo >>"$1"; sleep 1; echo answer', str(asked))))
-    await until(asked.exists)
-    assert site.cut() > 0
-    assert (await looking).stdout == b"answer\n"
-    assert count(asked) == 2
+async def test_probe_is_retried_after_lost_connection(remote: Remote, site: Site) -> None:
+    calls = site.directory / "asked"
+    task = asyncio.create_task(remote.look(script('echo >>"$1"; sleep 1; echo answer', str(calls))))
+    await until(calls.exists)
+    assert site.drop_connections() > 0
+    assert (await task).stdout == b"answer\n"
+    assert line_count(calls) == 2
 
 
-async def test_many_concurrent_looks(remote: Remote) -> None:
+async def test_concurrent_probes_get_their_own_output(remote: Remote) -> None:
     outputs = await asyncio.gather(*(remote.look(script(f"sleep 0.05; echo {n}")) for n in range(30)))
     assert [output.text for output in outputs] == [f"{n}\n" for n in range(30)]
 
 
-# --- act -------------------------------------------------------------------------------------------------
+# --- actions ---------------------------------------------------------------------------------------------
 
 
-async def test_act_returns_its_end(remote: Remote) -> None:
+async def test_action_returns_exit_code_and_log(remote: Remote) -> None:
     await remote.settle("run", FIRST, 5)
     done = await remote.act("stop.good", FIRST, script('echo "$STEP $ATTEMPT $RUN"; echo oops >&2'))
     assert (done.ended, done.exit_code, done.log) == (Ended.DONE, 0, f"stop.good {FIRST} run\noops\n")
@@ -141,55 +141,55 @@ async def test_act_returns_its_end(remote: Remote) -> None:
     assert (failed.ended, failed.exit_code, failed.log) == (Ended.FAILED, 9, "why\n")
 
 
-async def test_program_has_usual_umask(remote: Remote) -> None:
+async def test_action_has_default_umask(remote: Remote) -> None:
     await remote.settle("run", FIRST, 5)
-    made = await remote.act("volumes.hook", FIRST, Command(("sh", "-c", "umask")))
-    assert made.log == "0022\n"
+    outcome = await remote.act("volumes.hook", FIRST, Command(("sh", "-c", "umask")))
+    assert outcome.log == "0022\n"
 
 
-async def test_argv_of_act_arrives_unchanged(remote: Remote) -> None:
+async def test_action_argv_arrives_unchanged(remote: Remote) -> None:
     await remote.settle("run", FIRST, 5)
-    program = await remote.act("stop.argv", FIRST, Command(("printf", "%s|", *NASTY)))
-    text = await remote.act("stop.script", FIRST, script("printf '%s|' \"$@\"; cat", *NASTY))
-    assert program.log == text.log == "".join(f"{word}|" for word in NASTY)
+    program = await remote.act("stop.argv", FIRST, Command(("printf", "%s|", *SPECIAL_WORDS)))
+    text = await remote.act("stop.script", FIRST, script("printf '%s|' \"$@\"; cat", *SPECIAL_WORDS))
+    assert program.log == text.log == "".join(f"{word}|" for word in SPECIAL_WORDS)
 
 
-async def test_act_requested_many_times_runs_once(remote: Remote, site: Site) -> None:
+async def test_action_requested_many_times_runs_once(remote: Remote, site: Site) -> None:
     await remote.settle("run", FIRST, 5)
-    ran = site.folder / "ran"
+    ran = site.directory / "ran"
     once = script('echo >>"$1"; sleep 0.5; exit 4', str(ran))
     outcomes = await asyncio.gather(*(remote.act("stop.once", FIRST, once) for _ in range(5)))
     assert {(outcome.ended, outcome.exit_code) for outcome in outcomes} == {(Ended.FAILED, 4)}
     assert (await remote.act("stop.once", FIRST, once)).exit_code == 4
-    assert count(ran) == 1
+    assert line_count(ran) == 1
 
 
-async def test_act_survives_its_connection(remote: Remote, site: Site) -> None:
+async def test_action_survives_lost_connection(remote: Remote, site: Site) -> None:
     await remote.settle("run", FIRST, 5)
-    ran = site.folder / "ran"
-    acting = asyncio.create_task(remote.act("stop.cut", FIRST, script('echo >>"$1"; sleep 2; echo >>"$1"', str(ran))))
+    ran = site.directory / "ran"
+    task = asyncio.create_task(remote.act("stop.cut", FIRST, script('echo >>"$1"; sleep 2; echo >>"$1"', str(ran))))
     await until(ran.exists)
-    assert site.cut() > 0
+    assert site.drop_connections() > 0
     await asyncio.sleep(0.7)
-    site.cut()
-    assert (await acting).ended is Ended.DONE
-    assert count(ran) == 2
+    site.drop_connections()
+    assert (await task).ended is Ended.DONE
+    assert line_count(ran) == 2
 
 
-async def test_act_longer_than_one_join_is_waited_for(remote: Remote) -> None:
+async def test_action_longer_than_join_timeout_is_awaited(remote: Remote) -> None:
     await remote.settle("run", FIRST, 5)
     outcome = await remote.act("stop.slow", FIRST, script("sleep 1.5; echo end"))
     assert (outcome.ended, outcome.log) == (Ended.DONE, "end\n")
 
 
-async def test_act_that_times_out_is_ended(remote: Remote) -> None:
+async def test_timed_out_action_is_killed(remote: Remote) -> None:
     await remote.settle("run", FIRST, 5)
     outcome = await remote.act("stop.hang", FIRST, script("sleep 60", timeout_s=1))
     assert (outcome.ended, outcome.exit_code) == (Ended.FAILED, 124)
     assert "timed out" in outcome.detail
 
 
-async def test_only_end_of_long_log_is_returned(remote: Remote) -> None:
+async def test_only_tail_of_long_log_is_returned(remote: Remote) -> None:
     await remote.settle("run", FIRST, 5)
     outcome = await remote.act("stop.chat", FIRST, script("seq 100000; echo log; echo ended 7"))
     assert outcome.ended is Ended.DONE
@@ -197,123 +197,125 @@ async def test_only_end_of_long_log_is_returned(remote: Remote) -> None:
     assert len(outcome.log) <= 4096
 
 
-async def test_killed_act_has_died(remote: Remote, site: Site) -> None:
+async def test_killed_action_is_reported_as_died(remote: Remote, site: Site) -> None:
     await remote.settle("run", FIRST, 5)
     assert (await remote.act("stop.good", FIRST, script("true"))).ended is Ended.DONE
-    ran = site.folder / "ran"
-    acting = asyncio.create_task(remote.act("stop.died", FIRST, script('echo >>"$1"; sleep 3; echo >>"$1"', str(ran))))
+    ran = site.directory / "ran"
+    task = asyncio.create_task(remote.act("stop.died", FIRST, script('echo >>"$1"; sleep 3; echo >>"$1"', str(ran))))
     await until(ran.exists)
     site.kill_wrapper("stop.died", FIRST)
-    assert (await acting).ended is Ended.DIED
-    assert count(ran) == 2, "what the wrapper left behind was still at work"
+    assert (await task).ended is Ended.DIED
+    assert line_count(ran) == 2, "the wrapper's child kept running"
     records = {record.step: record for record in (await remote.settle("run", SECOND, 5)).records}
     assert records["stop.died"].state is ActState.DIED
     assert (records["stop.good"].state, records["stop.good"].exit_code) == (ActState.ENDED, 0)
 
 
-async def test_died_act_runs_again_only_in_later_attempt(remote: Remote, site: Site) -> None:
+async def test_dead_action_runs_again_only_in_later_attempt(remote: Remote, site: Site) -> None:
     await remote.settle("run", FIRST, 5)
-    ran = site.folder / "ran"
+    ran = site.directory / "ran"
     once = script('echo >>"$1"; sleep 1', str(ran))
-    acting = asyncio.create_task(remote.act("stop.died", FIRST, once))
+    task = asyncio.create_task(remote.act("stop.died", FIRST, once))
     await until(ran.exists)
     site.kill_wrapper("stop.died", FIRST)
-    assert (await acting).ended is Ended.DIED
+    assert (await task).ended is Ended.DIED
     assert (await remote.act("stop.died", FIRST, once)).ended is Ended.DIED
-    assert count(ran) == 1
+    assert line_count(ran) == 1
     await remote.settle("run", SECOND, 5)
     assert (await remote.act("stop.died", SECOND, once)).ended is Ended.DONE
-    assert count(ran) == 2
+    assert line_count(ran) == 2
 
 
-async def test_daemon_holds_lock_unless_its_act_lets_go(remote: Remote, site: Site) -> None:
+async def test_daemon_holds_lock_unless_action_declares_it(remote: Remote, site: Site) -> None:
     await remote.settle("run", FIRST, 5)
     daemon = 'sleep 60 & echo "$!" >"$1"'
-    let_go, kept = site.folder / "let-go", site.folder / "kept"
-    assert (await remote.act("start.a", FIRST, script(daemon, str(let_go), leaves_daemon=True))).ended is Ended.DONE
+    detached_pid, attached_pid = site.directory / "let-go", site.directory / "kept"
+    assert (
+        await remote.act("start.a", FIRST, script(daemon, str(detached_pid), leaves_daemon=True))
+    ).ended is Ended.DONE
     assert (await remote.settle("run", FIRST, 30)).ok  # the wrapper holds the lock until its marker is on the disk
-    assert (await remote.act("start.b", FIRST, script(daemon, str(kept)))).ended is Ended.DONE
+    assert (await remote.act("start.b", FIRST, script(daemon, str(attached_pid)))).ended is Ended.DONE
     busy = await remote.settle("run", FIRST, 1)
     assert busy.busy_with and not busy.ok
-    for pid in (let_go, kept):
+    for pid in (detached_pid, attached_pid):
         os.kill(int(pid.read_text()), signal.SIGKILL)  # raises if the daemon died with its act
 
 
-async def test_acts_of_one_call_run_in_order_up_to_a_failure(remote: Remote, site: Site) -> None:
+async def test_batched_actions_run_in_order_until_one_fails(remote: Remote, site: Site) -> None:
     await remote.settle("run", FIRST, 5)
-    ran = site.folder / "ran"
+    ran = site.directory / "ran"
     note = 'echo "$STEP" >>"$1"; echo "$STEP"; sleep 0.6'
-    ways = {"a": "true", "b": "exit 7", "c": "true"}
-    acts = [(f"stop.{name}", script(f"{note}; {end}", str(ran))) for name, end in ways.items()]
-    asked_twice = await asyncio.gather(remote.acts(FIRST, acts), remote.acts(FIRST, acts))
-    for ends in asked_twice:
-        assert [(end.ended, end.exit_code, end.log) for end in ends] == [
+    endings = {"a": "true", "b": "exit 7", "c": "true"}
+    actions = [(f"stop.{name}", script(f"{note}; {ending}", str(ran))) for name, ending in endings.items()]
+    both_results = await asyncio.gather(remote.acts(FIRST, actions), remote.acts(FIRST, actions))
+    for outcomes in both_results:
+        assert [(outcome.ended, outcome.exit_code, outcome.log) for outcome in outcomes] == [
             (Ended.DONE, 0, "stop.a\n"),
             (Ended.FAILED, 7, "stop.b\n"),
         ]
     assert ran.read_text() == "stop.a\nstop.b\n"
-    records = {it.step: it.state for it in (await remote.settle("run", SECOND, 5)).records}
+    records = {record.step: record.state for record in (await remote.settle("run", SECOND, 5)).records}
     assert records == {"stop.a": ActState.ENDED, "stop.b": ActState.ENDED, "stop.c": ActState.WAITING}
 
 
-async def test_a_look_follows_acts_that_succeed(remote: Remote, site: Site) -> None:
+async def test_probe_runs_only_after_successful_actions(remote: Remote, site: Site) -> None:
     await remote.settle("run", FIRST, 5)
-    ran = site.folder / "ran"
-    acts = [(f"stop.{name}", script('echo "$STEP" >>"$1"; echo looked', str(ran))) for name in "ab"]
-    look = script('cat "$1"; shift; printf "%s|" "$@"; echo why >&2; exit 3', str(ran), *NASTY)
-    ends = await remote.acts(FIRST, acts, look)
-    assert [(end.ended, end.log) for end in ends] == [(Ended.DONE, "looked\n")] * 2
-    assert ends[0].seen is None and ends[1].seen
-    assert (ends[1].seen.exit_code, ends[1].seen.stderr) == (3, b"why\n")
-    assert ends[1].seen.text == "stop.a\nstop.b\n" + "".join(f"{it}|" for it in NASTY)
-    (failed,) = await remote.acts(FIRST, [("stop.c", script("exit 1"))], look)
+    ran = site.directory / "ran"
+    actions = [(f"stop.{name}", script('echo "$STEP" >>"$1"; echo looked', str(ran))) for name in "ab"]
+    probe = script('cat "$1"; shift; printf "%s|" "$@"; echo why >&2; exit 3', str(ran), *SPECIAL_WORDS)
+    outcomes = await remote.acts(FIRST, actions, probe)
+    assert [(outcome.ended, outcome.log) for outcome in outcomes] == [(Ended.DONE, "looked\n")] * 2
+    assert outcomes[0].seen is None and outcomes[1].seen
+    assert (outcomes[1].seen.exit_code, outcomes[1].seen.stderr) == (3, b"why\n")
+    assert outcomes[1].seen.text == "stop.a\nstop.b\n" + "".join(f"{word}|" for word in SPECIAL_WORDS)
+    (failed,) = await remote.acts(FIRST, [("stop.c", script("exit 1"))], probe)
     assert failed.ended is Ended.FAILED and failed.seen is None
     (done,) = await remote.acts(FIRST, [("stop.d", script("true"))], Command(("test", "-e", str(ran))))
     assert done.seen == Output(0)
 
 
-async def test_acts_of_one_call_survive_its_connection(remote: Remote, site: Site) -> None:
+async def test_batched_actions_survive_lost_connection(remote: Remote, site: Site) -> None:
     await remote.settle("run", FIRST, 5)
-    ran = site.folder / "ran"
-    acts = [(f"stop.{name}", script('echo "$STEP" >>"$1"; sleep 0.7', str(ran))) for name in "abc"]
-    acting = asyncio.create_task(remote.acts(FIRST, acts))
+    ran = site.directory / "ran"
+    actions = [(f"stop.{name}", script('echo "$STEP" >>"$1"; sleep 0.7', str(ran))) for name in "abc"]
+    task = asyncio.create_task(remote.acts(FIRST, actions))
     await until(ran.exists)
-    assert site.cut() > 0
-    assert [end.ended for end in await acting] == [Ended.DONE] * 3
+    assert site.drop_connections() > 0
+    assert [outcome.ended for outcome in await task] == [Ended.DONE] * 3
     assert ran.read_text() == "stop.a\nstop.b\nstop.c\n"
 
 
-async def test_what_follows_a_killed_act_does_not_run(remote: Remote, site: Site) -> None:
+async def test_actions_after_killed_action_do_not_run(remote: Remote, site: Site) -> None:
     await remote.settle("run", FIRST, 5)
-    ran = site.folder / "ran"
-    acts = [(f"stop.{name}", script('echo "$STEP" >>"$1"; sleep 1', str(ran))) for name in "ab"]
-    acting = asyncio.create_task(remote.acts(FIRST, acts))
+    ran = site.directory / "ran"
+    actions = [(f"stop.{name}", script('echo "$STEP" >>"$1"; sleep 1', str(ran))) for name in "ab"]
+    task = asyncio.create_task(remote.acts(FIRST, actions))
     await until(ran.exists)
     site.kill_wrapper("stop.a", FIRST)
-    assert [end.ended for end in await acting] == [Ended.DIED]
-    assert [end.ended for end in await remote.acts(FIRST, acts)] == [Ended.DIED]
+    assert [outcome.ended for outcome in await task] == [Ended.DIED]
+    assert [outcome.ended for outcome in await remote.acts(FIRST, actions)] == [Ended.DIED]
     assert ran.read_text() == "stop.a\n"
 
 
-async def test_a_new_attempt_fences_what_has_not_begun(remote: Remote, site: Site) -> None:
+async def test_new_attempt_fences_actions_that_have_not_started(remote: Remote, site: Site) -> None:
     await remote.settle("run", FIRST, 5)
-    ran = site.folder / "ran"
-    acts = [(f"stop.{name}", script('echo "$STEP" >>"$1"; sleep 1', str(ran))) for name in "ab"]
-    acting = asyncio.create_task(remote.acts(FIRST, acts))
+    ran = site.directory / "ran"
+    actions = [(f"stop.{name}", script('echo "$STEP" >>"$1"; sleep 1', str(ran))) for name in "ab"]
+    task = asyncio.create_task(remote.acts(FIRST, actions))
     await until(ran.exists)
-    overtake(site, SECOND)
-    assert (await acting)[-1].ended is Ended.FENCED
+    write_newer_attempt(site, SECOND)
+    assert (await task)[-1].ended is Ended.FENCED
     await until((site.state / "run/steps/stop.a" / FIRST / "exit").exists)
     await asyncio.sleep(0.3)
     assert ran.read_text() == "stop.a\n"
 
 
-async def test_act_without_settle_raises(remote: Remote) -> None:
+async def test_action_without_settle_raises(remote: Remote) -> None:
     with pytest.raises(RuntimeError, match="settle"):
         await remote.act("stop.x", FIRST, script("true"))
 
 
-async def test_act_that_cannot_be_recorded_does_not_run(remote: Remote, site: Site) -> None:
+async def test_action_that_cannot_be_recorded_does_not_run(remote: Remote, site: Site) -> None:
     await remote.settle("run", FIRST, 5)
     (site.state / "run" / "steps" / "stop.x").write_text("in the way")
     outcome = await remote.act("stop.x", FIRST, script("true"))
@@ -324,20 +326,20 @@ async def test_act_that_cannot_be_recorded_does_not_run(remote: Remote, site: Si
 # --- settle and fence ------------------------------------------------------------------------------------
 
 
-async def test_settle_waits_for_act_of_vanished_laptop(remote: Remote, site: Site) -> None:
+async def test_settle_waits_for_action_of_vanished_laptop(remote: Remote, site: Site) -> None:
     await remote.settle("run", FIRST, 5)
-    free = site.folder / "free"
-    wait = script('until [ -e "$1" ]; do sleep 0.05; done; exit 6', str(free), timeout_s=60)
-    acting = asyncio.create_task(remote.act("stop.slow", FIRST, wait))
+    release = site.directory / "free"
+    wait = script('until [ -e "$1" ]; do sleep 0.05; done; exit 6', str(release), timeout_s=60)
+    task = asyncio.create_task(remote.act("stop.slow", FIRST, wait))
     await until(started(site, "stop.slow", FIRST))
-    acting.cancel()
-    other = await site.laptop()
+    task.cancel()
+    other = await site.connect()
     busy = await other.settle("run", SECOND, 1)
     assert busy.busy_with == f"stop.slow/{FIRST}"
     settling = asyncio.create_task(other.settle("run", SECOND, 30))
     await asyncio.sleep(0.3)
     assert not settling.done()
-    free.touch()
+    release.touch()
     settled = await settling
     assert settled.ok
     assert [(record.attempt, record.state, record.exit_code) for record in settled.records] == [(1, ActState.ENDED, 6)]
@@ -345,56 +347,56 @@ async def test_settle_waits_for_act_of_vanished_laptop(remote: Remote, site: Sit
 
 async def test_older_attempt_is_fenced(remote: Remote, site: Site) -> None:
     await remote.settle("run", FIRST, 5)
-    other = await site.laptop()
+    other = await site.connect()
     assert (await other.settle("run", SECOND, 5)).ok
-    ran = site.folder / "ran"
+    ran = site.directory / "ran"
     outcome = await remote.act("stop.late", FIRST, script('echo >>"$1"', str(ran)))
     assert outcome.ended is Ended.FENCED and SECOND in outcome.detail
-    (site.folder / "source").write_bytes(b"x" * 100)
+    (site.directory / "source").write_bytes(b"x" * 100)
     path = site.state / "run" / "snapshot.db"
-    pushed = await remote.push(FileSource(site.folder / "source"), str(path), "", FIRST)
+    pushed = await remote.push(FileSource(site.directory / "source"), str(path), "", FIRST)
     assert pushed.ended is Ended.FENCED
     assert (await remote.settle("run", FIRST, 5)).fenced_by == SECOND
     await asyncio.sleep(0.3)
     assert not ran.exists() and not path.exists()
 
 
-async def test_push_is_fenced_without_earlier_verb(remote: Remote, site: Site) -> None:
+async def test_push_is_fenced_as_first_call_after_takeover(remote: Remote, site: Site) -> None:
     await remote.settle("run", FIRST, 5)
-    overtake(site, SECOND)
-    (site.folder / "source").write_bytes(b"x" * 100)
+    write_newer_attempt(site, SECOND)
+    (site.directory / "source").write_bytes(b"x" * 100)
     path = site.state / "run" / "snapshot.db"
-    outcome = await remote.push(FileSource(site.folder / "source"), str(path), "", FIRST)
+    outcome = await remote.push(FileSource(site.directory / "source"), str(path), "", FIRST)
     assert outcome.ended is Ended.FENCED and SECOND in outcome.detail
     assert list(path.parent.glob("snapshot.db*")) == []
 
 
-async def test_push_fenced_before_its_end_leaves_no_file(remote: Remote, site: Site) -> None:
+async def test_push_fenced_midway_leaves_no_file(remote: Remote, site: Site) -> None:
     await remote.settle("run", FIRST, 5)
-    source = Trap(site.folder / "source", 4_000_000, lambda: overtake(site, SECOND))
+    source = TriggerSource(site.directory / "source", 4_000_000, lambda: write_newer_attempt(site, SECOND))
     path = site.state / "run" / "snapshot.db"
     assert (await remote.push(source, str(path), "", FIRST)).ended is Ended.FENCED
     assert not path.exists()
 
 
-async def test_act_waiting_for_lock_is_fenced(remote: Remote, site: Site) -> None:
+async def test_action_waiting_for_lock_is_fenced(remote: Remote, site: Site) -> None:
     await remote.settle("run", FIRST, 5)
-    ran = site.folder / "ran"
+    ran = site.directory / "ran"
     with (site.state / "lock").open("a") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
-        acting = asyncio.create_task(remote.act("stop.wait", FIRST, script('echo >>"$1"', str(ran))))
+        task = asyncio.create_task(remote.act("stop.wait", FIRST, script('echo >>"$1"', str(ran))))
         await until(lambda: bool(list(site.state.glob("run/steps/stop.wait/*/run"))))
         await asyncio.sleep(0.3)
-        overtake(site, SECOND)
-    outcome = await acting
+        write_newer_attempt(site, SECOND)
+    outcome = await task
     assert outcome.ended is Ended.FENCED and SECOND in outcome.detail
     await asyncio.sleep(0.2)
     assert not ran.exists()
 
 
-async def test_second_laptop_with_same_number_is_fenced(remote: Remote, site: Site) -> None:
+async def test_second_laptop_with_same_attempt_number_is_fenced(remote: Remote, site: Site) -> None:
     assert (await remote.settle("run", FIRST, 5)).ok
-    other = await site.laptop()
+    other = await site.connect()
     assert (await other.settle("run", "1-zzzz", 5)).fenced_by == FIRST
     assert (await other.act("stop.x", "1-zzzz", script("true"))).ended is Ended.FENCED
 
@@ -412,8 +414,8 @@ async def test_failed_settle_gives_reason(remote: Remote, site: Site) -> None:
     assert not settled.ok and str(site.state) in settled.detail
 
 
-async def test_settle_refuses_a_folder_that_others_can_write_to(remote: Remote, site: Site) -> None:
-    """What is in it runs as root."""
+async def test_settle_refuses_directory_that_others_can_write_to(remote: Remote, site: Site) -> None:
+    """The scripts in the state directory run as root."""
     site.state.mkdir()
     site.state.chmod(0o777)
     settled = await remote.settle("run", FIRST, 5)
@@ -421,65 +423,65 @@ async def test_settle_refuses_a_folder_that_others_can_write_to(remote: Remote, 
     assert list(site.state.iterdir()) == []
 
 
-async def test_settle_refuses_a_folder_that_others_can_replace(remote: Remote, site: Site) -> None:
+async def test_settle_refuses_directory_that_others_can_replace(remote: Remote, site: Site) -> None:
     site.state.mkdir(mode=0o700)
     site.state.parent.chmod(0o777)
     settled = await remote.settle("run", FIRST, 5)
     assert not settled.ok and f"others than root can write to {site.state}" in settled.detail
 
 
-async def first_beat(site: Site) -> Path:
-    """Return the file whose mtime is the heartbeat, after one beat. A claim creates it."""
-    alive = claimed_by(site, "run")
-    await next_beat(alive)
+async def wait_for_first_heartbeat(site: Site) -> Path:
+    """Claim the host, wait for one heartbeat, and return the file whose mtime the heartbeat updates."""
+    alive = write_claim(site, "run")
+    await wait_for_heartbeat(alive)
     return alive
 
 
-def claimed_by(site: Site, run: str) -> Path:
+def write_claim(site: Site, run: str) -> Path:
     (site.state / "claim").write_text(f'{{"run":"{run}"}}\n')
     alive = site.state / "alive"
     alive.touch()
     return alive
 
 
-async def next_beat(alive: Path) -> None:
+async def wait_for_heartbeat(alive: Path) -> None:
     os.utime(alive, (0, 0))
     await until(lambda: alive.stat().st_mtime > 0)
 
 
-async def is_silent(alive: Path) -> bool:
+async def has_no_heartbeat(alive: Path) -> bool:
     os.utime(alive, (0, 0))
     await asyncio.sleep(0.6)
     return alive.stat().st_mtime == 0
 
 
-async def test_heartbeat_beats_until_fenced(remote: Remote, site: Site) -> None:
+async def test_heartbeat_continues_until_fenced(remote: Remote, site: Site) -> None:
     await remote.settle("run", FIRST, 5)
-    alive = await first_beat(site)
-    await next_beat(alive)
-    overtake(site, THIRD)
+    alive = await wait_for_first_heartbeat(site)
+    await wait_for_heartbeat(alive)
+    write_newer_attempt(site, THIRD)
     await asyncio.sleep(0.6)
-    assert await is_silent(alive)
+    assert await has_no_heartbeat(alive)
     outcome = await remote.act("stop.x", FIRST, script("true"))
     assert outcome.ended is Ended.FENCED and THIRD in outcome.detail
 
 
 async def test_heartbeat_of_another_run_is_left_alone(remote: Remote, site: Site) -> None:
     await remote.settle("run", FIRST, 5)
-    assert await is_silent(claimed_by(site, "another"))
+    assert await has_no_heartbeat(write_claim(site, "another"))
 
 
 async def test_heartbeat_continues_over_new_connection(remote: Remote, site: Site) -> None:
     await remote.settle("run", FIRST, 5)
-    alive = await first_beat(site)
-    assert site.cut() > 0
+    alive = await wait_for_first_heartbeat(site)
+    assert site.drop_connections() > 0
     await asyncio.sleep(0.1)
-    await next_beat(alive)
+    await wait_for_heartbeat(alive)
 
 
 async def test_heartbeat_does_not_recreate_its_file(remote: Remote, site: Site) -> None:
     await remote.settle("run", FIRST, 5)
-    alive = await first_beat(site)
+    alive = await wait_for_first_heartbeat(site)
     alive.unlink()
     await asyncio.sleep(0.6)
     assert not alive.exists()
@@ -487,220 +489,220 @@ async def test_heartbeat_does_not_recreate_its_file(remote: Remote, site: Site) 
 
 async def test_closed_remote_stops_heartbeat(remote: Remote, site: Site) -> None:
     await remote.settle("run", FIRST, 5)
-    alive = await first_beat(site)
+    alive = await wait_for_first_heartbeat(site)
     await remote.close()
     await asyncio.sleep(0.4)
-    assert await is_silent(alive)
+    assert await has_no_heartbeat(alive)
 
 
 # --- push and read ---------------------------------------------------------------------------------------
 
 
-class Trap(FileSource):
-    """A file of that size that triggers an event in the middle of its first reading."""
+class TriggerSource(FileSource):
+    """A file of random bytes that calls ``trigger`` halfway through the first read, then waits for ``release``."""
 
     def __init__(
-        self, path: Path, size_bytes: int, spring: Callable[[], object], free: asyncio.Event | None = None
+        self, path: Path, size_bytes: int, trigger: Callable[[], object], release: asyncio.Event | None = None
     ) -> None:
         path.write_bytes(os.urandom(size_bytes))
         super().__init__(path)
         self.offsets: list[int] = []
-        self._spring: Callable[[], object] | None = spring
-        self._free = free
+        self._trigger: Callable[[], object] | None = trigger
+        self._release = release
 
     async def chunks(self, offset: int) -> AsyncIterator[bytes]:
         self.offsets.append(offset)
         sent = offset
         async for chunk in super().chunks(offset):
-            if sent >= self.size_bytes // 2 and self._spring is not None:
+            if sent >= self.size_bytes // 2 and self._trigger is not None:
                 await asyncio.sleep(0.2)  # lets bytes in flight arrive
-                self._spring()
-                self._spring = None
-                if self._free is not None:
-                    await self._free.wait()
+                self._trigger()
+                self._trigger = None
+                if self._release is not None:
+                    await self._release.wait()
             yield chunk
             sent += len(chunk)
 
 
-def parts(path: Path) -> list[Path]:
+def part_files(path: Path) -> list[Path]:
     return [other for other in path.parent.glob(f"{path.name}*") if other != path]
 
 
 async def test_push_copies_file(remote: Remote, site: Site) -> None:
     await remote.settle("run", FIRST, 5)
-    (site.folder / "source").write_bytes(os.urandom(3_000_001))
-    source, path, moved = FileSource(site.folder / "source"), site.state / "run" / "a b's.db", list[int]()
-    outcome = await remote.push(source, str(path), "", FIRST, moved.append)
+    (site.directory / "source").write_bytes(os.urandom(3_000_001))
+    source, path, progress = FileSource(site.directory / "source"), site.state / "run" / "a b's.db", list[int]()
+    outcome = await remote.push(source, str(path), "", FIRST, progress.append)
     assert outcome.ended is Ended.DONE
-    assert path.read_bytes() == (site.folder / "source").read_bytes()
+    assert path.read_bytes() == (site.directory / "source").read_bytes()
     assert path.stat().st_mode & 0o777 == 0o600
-    assert moved[-1] == 3_000_001 and moved == sorted(moved)
-    assert parts(path) == []
-    assert (await remote.push(source, str(path), "", FIRST, moved.append)).ended is Ended.DONE
-    assert moved[-1] == 3_000_001, "a file that is there is not sent again"
+    assert progress[-1] == 3_000_001 and progress == sorted(progress)
+    assert part_files(path) == []
+    assert (await remote.push(source, str(path), "", FIRST, progress.append)).ended is Ended.DONE
+    assert progress[-1] == 3_000_001, "a file that is already there is not sent again"
 
 
 @pytest.mark.parametrize("text", ["it's\n\\n $HOME `id`\n\n", "é " * 100_000])
-async def test_push_of_short_text(remote: Remote, site: Site, text: str) -> None:
+async def test_push_of_text_is_verified_and_fenced(remote: Remote, site: Site, text: str) -> None:
     await remote.settle("run", FIRST, 5)
     path, source = site.state / "run" / "plan.json", BytesSource(text.encode())
     assert (await remote.push(source, str(path), "", FIRST)).ended is Ended.DONE
     assert path.read_text() == text and path.stat().st_mode & 0o777 == 0o600
     assert (await remote.push(source, str(path), hashlib.sha256(b"other").hexdigest(), FIRST)).ended is Ended.FAILED
-    assert not path.exists() and parts(path) == []
-    await (await site.laptop()).settle("run", SECOND, 5)
+    assert not path.exists() and part_files(path) == []
+    await (await site.connect()).settle("run", SECOND, 5)
     assert (await remote.push(source, str(path), "", FIRST)).ended is Ended.FENCED
-    assert not path.exists() and parts(path) == []
+    assert not path.exists() and part_files(path) == []
 
 
-async def test_push_of_empty_file(remote: Remote, site: Site) -> None:
+async def test_push_copies_empty_file(remote: Remote, site: Site) -> None:
     await remote.settle("run", FIRST, 5)
-    (site.folder / "source").touch()
+    (site.directory / "source").touch()
     path = site.state / "run" / "empty"
-    assert (await remote.push(FileSource(site.folder / "source"), str(path), "", FIRST)).ended is Ended.DONE
+    assert (await remote.push(FileSource(site.directory / "source"), str(path), "", FIRST)).ended is Ended.DONE
     assert path.read_bytes() == b""
 
 
-async def test_cut_push_resumes(remote: Remote, site: Site) -> None:
+async def test_push_resumes_after_lost_connection(remote: Remote, site: Site) -> None:
     await remote.settle("run", FIRST, 5)
-    source = Trap(site.folder / "source", 12_000_000, site.cut)
+    source = TriggerSource(site.directory / "source", 12_000_000, site.drop_connections)
     path = site.state / "run" / "snapshot.db"
     assert (await remote.push(source, str(path), "", FIRST)).ended is Ended.DONE
-    assert path.read_bytes() == (site.folder / "source").read_bytes()
+    assert path.read_bytes() == (site.directory / "source").read_bytes()
     assert len(source.offsets) == 2 and source.offsets[1] > 2_000_000
-    assert parts(path) == []
+    assert part_files(path) == []
 
 
-async def test_later_attempt_resumes_older_part(remote: Remote, site: Site) -> None:
+async def test_later_attempt_resumes_partial_upload(remote: Remote, site: Site) -> None:
     await remote.settle("run", FIRST, 5)
     path = site.state / "run" / "snapshot.db"
-    gone = asyncio.Event()
-    source = Trap(site.folder / "source", 12_000_000, gone.set)
-    pushing = asyncio.create_task(remote.push(source, str(path), "", FIRST))
-    await gone.wait()
-    pushing.cancel()
-    other = await site.laptop()
+    halfway = asyncio.Event()
+    source = TriggerSource(site.directory / "source", 12_000_000, halfway.set)
+    task = asyncio.create_task(remote.push(source, str(path), "", FIRST))
+    await halfway.wait()
+    task.cancel()
+    other = await site.connect()
     await other.settle("run", SECOND, 5)
     assert (await other.push(source, str(path), "", SECOND)).ended is Ended.DONE
-    assert path.read_bytes() == (site.folder / "source").read_bytes()
+    assert path.read_bytes() == (site.directory / "source").read_bytes()
     assert source.offsets[1] > 2_000_000
-    assert parts(path) == []
+    assert part_files(path) == []
 
 
 async def test_stale_receiver_does_not_harm_later_push(remote: Remote, site: Site) -> None:
     await remote.settle("run", FIRST, 5)
     path = site.state / "run" / "snapshot.db"
-    stuck, free = asyncio.Event(), asyncio.Event()
-    slow = Trap(site.folder / "slow", 4_000_000, stuck.set, free)
-    pushing = asyncio.create_task(remote.push(slow, str(path), "", FIRST))
+    stuck, release = asyncio.Event(), asyncio.Event()
+    slow = TriggerSource(site.directory / "slow", 4_000_000, stuck.set, release)
+    task = asyncio.create_task(remote.push(slow, str(path), "", FIRST))
     await stuck.wait()
-    other = await site.laptop()
+    other = await site.connect()
     await other.settle("run", SECOND, 5)
-    (site.folder / "source").write_bytes(os.urandom(4_000_000))
-    assert (await other.push(FileSource(site.folder / "source"), str(path), "", SECOND)).ended is Ended.DONE
-    free.set()
-    assert (await pushing).ended is Ended.FENCED
-    assert path.read_bytes() == (site.folder / "source").read_bytes()
-    assert parts(path) == []
+    (site.directory / "source").write_bytes(os.urandom(4_000_000))
+    assert (await other.push(FileSource(site.directory / "source"), str(path), "", SECOND)).ended is Ended.DONE
+    release.set()
+    assert (await task).ended is Ended.FENCED
+    assert path.read_bytes() == (site.directory / "source").read_bytes()
+    assert part_files(path) == []
 
 
-async def test_damaged_part_is_sent_again(remote: Remote, site: Site) -> None:
+async def test_damaged_partial_upload_is_sent_again(remote: Remote, site: Site) -> None:
     await remote.settle("run", FIRST, 5)
     path = site.state / "run" / "snapshot.db"
     path.with_name(f"{path.name}.part.1-old.1").write_bytes(b"not what was sent")
-    source = Trap(site.folder / "source", 1_000_000, lambda: None)
+    source = TriggerSource(site.directory / "source", 1_000_000, lambda: None)
     assert (await remote.push(source, str(path), "", FIRST)).ended is Ended.DONE
     assert source.offsets == [0]
-    assert path.read_bytes() == (site.folder / "source").read_bytes()
-    assert parts(path) == []
+    assert path.read_bytes() == (site.directory / "source").read_bytes()
+    assert part_files(path) == []
 
 
 async def test_wrong_sha256_leaves_no_file(remote: Remote, site: Site) -> None:
     await remote.settle("run", FIRST, 5)
-    (site.folder / "source").write_bytes(b"wrong" * 1000)
+    (site.directory / "source").write_bytes(b"wrong" * 1000)
     path, expected = site.state / "run" / "snapshot.db", hashlib.sha256(b"right").hexdigest()
-    outcome = await remote.push(FileSource(site.folder / "source"), str(path), expected, FIRST)
+    outcome = await remote.push(FileSource(site.directory / "source"), str(path), expected, FIRST)
     assert outcome.ended is Ended.FAILED
     assert hashlib.sha256(b"wrong" * 1000).hexdigest() in outcome.detail
-    assert not path.exists() and parts(path) == []
+    assert not path.exists() and part_files(path) == []
 
 
-async def test_push_into_missing_folder_fails(remote: Remote, site: Site) -> None:
+async def test_push_into_missing_directory_fails(remote: Remote, site: Site) -> None:
     await remote.settle("run", FIRST, 5)
-    (site.folder / "source").write_bytes(b"x")
-    path = site.folder / "no" / "folder" / "file"
-    outcome = await remote.push(FileSource(site.folder / "source"), str(path), "", FIRST)
+    (site.directory / "source").write_bytes(b"x")
+    path = site.directory / "no" / "folder" / "file"
+    outcome = await remote.push(FileSource(site.directory / "source"), str(path), "", FIRST)
     assert outcome.ended is Ended.FAILED and "folder" in outcome.detail
 
 
 async def test_full_disk_is_reported(remote: Remote, site: Site, small_disk: Path) -> None:
     await remote.settle("run", FIRST, 5)
-    (site.folder / "source").write_bytes(os.urandom(5_000_000))
-    outcome = await remote.push(FileSource(site.folder / "source"), str(small_disk / "file"), "", FIRST)
+    (site.directory / "source").write_bytes(os.urandom(5_000_000))
+    outcome = await remote.push(FileSource(site.directory / "source"), str(small_disk / "file"), "", FIRST)
     assert outcome.ended is Ended.FAILED and "the disk is full" in outcome.detail
-    assert list(small_disk.iterdir()) == [], "a live etcd may need the room"
+    assert list(small_disk.iterdir()) == [], "a running etcd may need the disk space"
 
 
 async def test_disk_full_from_the_start_is_reported(site: Site, small_disk: Path) -> None:
     site.state.symlink_to(small_disk)
-    remote = await site.laptop()
+    remote = await site.connect()
     await remote.settle("run", FIRST, 5)
     (small_disk / "run" / "reserve").unlink()
     subprocess.run(["dd", "if=/dev/zero", f"of={small_disk / 'big'}"], check=False, capture_output=True)
-    (site.folder / "source").write_bytes(b"x" * 9000)
-    pushed = await remote.push(FileSource(site.folder / "source"), str(small_disk / "file"), "", FIRST)
+    (site.directory / "source").write_bytes(b"x" * 9000)
+    pushed = await remote.push(FileSource(site.directory / "source"), str(small_disk / "file"), "", FIRST)
     assert pushed.ended is Ended.FAILED and "the disk is full" in pushed.detail
-    acted = await remote.act("keep.copy", FIRST, script("true"))
-    assert acted.ended is Ended.FAILED and "No space left on device" in acted.detail
+    outcome = await remote.act("keep.copy", FIRST, script("true"))
+    assert outcome.ended is Ended.FAILED and "No space left on device" in outcome.detail
 
 
-async def test_act_that_fills_disk_records_its_end(site: Site, small_disk: Path) -> None:
+async def test_action_that_fills_disk_records_its_result(site: Site, small_disk: Path) -> None:
     site.state.symlink_to(small_disk)
-    remote = await site.laptop()
+    remote = await site.connect()
     await remote.settle("run", FIRST, 5)
     fill = script('head -c 9000000 /dev/zero >"$1"; echo full; exit 5', str(small_disk / "big"))
     outcome = await remote.act("keep.copy", FIRST, fill)
     assert (outcome.ended, outcome.exit_code) == (Ended.FAILED, 5)
 
 
-async def test_act_without_room_for_its_end_has_died(site: Site, small_disk: Path) -> None:
+async def test_action_without_space_for_its_result_is_reported_as_died(site: Site, small_disk: Path) -> None:
     site.state.symlink_to(small_disk)
-    remote = await site.laptop()
+    remote = await site.connect()
     await remote.settle("run", FIRST, 5)
     fill = script('rm -f "$STATE/$RUN/reserve"; head -c 9000000 /dev/zero >"$1"; true', str(small_disk / "big"))
     outcome = await remote.act("keep.copy", FIRST, fill)
     assert outcome.ended is Ended.DIED
     (small_disk / "big").unlink()
-    settled = await (await site.laptop()).settle("run", SECOND, 5)
+    settled = await (await site.connect()).settle("run", SECOND, 5)
     assert [(record.step, record.state) for record in settled.records] == [("keep.copy", ActState.DIED)]
 
 
 async def test_read_returns_file_content(remote: Remote, site: Site) -> None:
     data = os.urandom(2_000_003)
-    (site.folder / "it's here").write_bytes(data)
-    assert b"".join([chunk async for chunk in remote.read(str(site.folder / "it's here"))]) == data
+    (site.directory / "it's here").write_bytes(data)
+    assert b"".join([chunk async for chunk in remote.read(str(site.directory / "it's here"))]) == data
 
 
 async def test_read_of_missing_file_raises(remote: Remote, site: Site) -> None:
     with pytest.raises(HostError, match="nothing-here"):
-        [chunk async for chunk in remote.read(str(site.folder / "nothing-here"))]
+        [chunk async for chunk in remote.read(str(site.directory / "nothing-here"))]
 
 
-async def test_cut_read_raises(remote: Remote, site: Site) -> None:
-    (site.folder / "big").write_bytes(bytes(50_000_000))
-    reading = remote.read(str(site.folder / "big"))
+async def test_read_raises_after_lost_connection(remote: Remote, site: Site) -> None:
+    (site.directory / "big").write_bytes(bytes(50_000_000))
+    reading = remote.read(str(site.directory / "big"))
     await anext(reading)
-    site.cut()
+    site.drop_connections()
     with pytest.raises(HostError, match="big"):
         [chunk async for chunk in reading]
 
 
-async def test_push_of_other_hosts_file(remote: Remote, site: Site) -> None:
+async def test_push_copies_file_from_another_host(remote: Remote, site: Site) -> None:
     await remote.settle("run", FIRST, 5)
     data = os.urandom(1_500_000)
-    (site.folder / "theirs").write_bytes(data)
+    (site.directory / "theirs").write_bytes(data)
     source = RemoteSource(
-        await site.laptop(), str(site.folder / "theirs"), len(data), builders.scripts()["observe/head.sh"]
+        await site.connect(), str(site.directory / "theirs"), len(data), builders.scripts()["observe/head.sh"]
     )
     path = site.state / "run" / "safety.db"
     path.with_name("safety.db.part.1-old.1").write_bytes(data[:700_000])
@@ -710,7 +712,9 @@ async def test_push_of_other_hosts_file(remote: Remote, site: Site) -> None:
 
 async def test_failing_source_fails_push(remote: Remote, site: Site) -> None:
     await remote.settle("run", FIRST, 5)
-    source = RemoteSource(await site.laptop(), str(site.folder / "missing"), 10, builders.scripts()["observe/head.sh"])
+    source = RemoteSource(
+        await site.connect(), str(site.directory / "missing"), 10, builders.scripts()["observe/head.sh"]
+    )
     outcome = await remote.push(source, str(site.state / "run" / "safety.db"), "0" * 64, FIRST)
     assert outcome.ended is Ended.FAILED and "missing" in outcome.detail
 
@@ -718,8 +722,8 @@ async def test_failing_source_fails_push(remote: Remote, site: Site) -> None:
 @pytest.fixture
 def small_disk(tmp_path: Path) -> Iterator[Path]:
     """A filesystem of 4 MB; needs root."""
-    folder = tmp_path / "small"
-    folder.mkdir()
-    subprocess.run(["mount", "-t", "tmpfs", "-o", "size=4m,mode=700", "tmpfs", str(folder)], check=True)
-    yield folder
-    subprocess.run(["umount", "-l", str(folder)], check=True)
+    directory = tmp_path / "small"
+    directory.mkdir()
+    subprocess.run(["mount", "-t", "tmpfs", "-o", "size=4m,mode=700", "tmpfs", str(directory)], check=True)
+    yield directory
+    subprocess.run(["umount", "-l", str(directory)], check=True)

@@ -1,4 +1,4 @@
-"""The masters' files over a real sshd: kept in one encrypted archive, and written back."""
+"""The masters' files are saved to one encrypted archive and written back, over a real sshd."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ MASTERS = ("master-1", "master-2")
 
 @pytest.fixture
 def declared(sshd: Sshd, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Inventory:
-    """Two masters behind one sshd, each with a folder of its own for Kubernetes."""
+    """Two masters behind one sshd, each with its own Kubernetes directory."""
     monkeypatch.setenv("TMPDIR", str(tmp_path))
     hosts = []
     for name in MASTERS:
@@ -62,126 +62,131 @@ def declared(sshd: Sshd, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Inv
 
 
 @asynccontextmanager
-async def opened(declared: Inventory) -> AsyncIterator[Cluster]:
-    async with Fleet(declared, read_templates(), None) as fleet:
-        hosts = await fleet.open(MASTERS)
+async def open_cluster(declared: Inventory) -> AsyncIterator[Cluster]:
+    async with Fleet(declared, read_templates(), None) as pool:
+        hosts = await pool.open(MASTERS)
         yield Cluster(declared, KUBLR, Scripts(read_templates()), Connections.of(hosts), SystemClock(), QuietReporter())
 
 
-async def kept(declared: Inventory, folder: Path, recipient: str) -> Archived:
-    async with opened(declared) as cluster, open_store(parse_destination(str(folder)), private=True) as (store, spool):
+async def save_archive(declared: Inventory, directory: Path, recipient: str) -> Archived:
+    async with (
+        open_cluster(declared) as cluster,
+        open_store(parse_destination(str(directory)), private=True) as (store, spool),
+    ):
         views, recipients = builders.masters(len(MASTERS)), read_recipients([recipient])
         return await keep_secrets(cluster, store, spool, views, (NAME, AT_UTC), recipients)
 
 
-async def test_archive_unpacks_by_hand_to_equal_files(declared: Inventory, tmp_path: Path) -> None:
+async def test_archive_can_be_extracted_with_tar(declared: Inventory, tmp_path: Path) -> None:
     key, recipient = make_age_key(tmp_path / "key.txt")
-    made = await kept(declared, tmp_path / "backups", recipient)
+    archived = await save_archive(declared, tmp_path / "backups", recipient)
     archive = tmp_path / "backups" / f"{NAME}.secrets.tar.age"
-    assert (made.path, made.failed) == (str(archive), {})
-    assert (archive.stat().st_mode & 0o777, archive.stat().st_size) == (0o600, made.size_bytes)
+    assert (archived.path, archived.failed) == (str(archive), {})
+    assert (archive.stat().st_mode & 0o777, archive.stat().st_size) == (0o600, archived.size_bytes)
     assert b"SECRET" not in archive.read_bytes()
     decrypt(archive, tmp_path / "clear.tar", key, "x")
     for name in MASTERS:
         old, new = tmp_path / name / "etc/kubernetes", tmp_path / "new" / name
         new.mkdir(parents=True)
-        by_hand = ["tar", "-xp", "-C", str(new), "--strip-components=1", name]  # as in docs/backup.md
-        subprocess.run(by_hand, input=(tmp_path / "clear.tar").read_bytes(), check=True)
+        extract = ["tar", "-xp", "-C", str(new), "--strip-components=1", name]  # as in docs/backup.md
+        subprocess.run(extract, input=(tmp_path / "clear.tar").read_bytes(), check=True)
         assert tree(new / str(old).lstrip("/")) == tree(old)
         specification = ["tar", "-xOf", str(tmp_path / "clear.tar"), f"{name}.specification.yml"]
         assert b"etcd_storage" in subprocess.run(specification, capture_output=True, check=True).stdout
 
 
-async def test_master_with_a_link_that_leads_out_is_left_out(declared: Inventory, tmp_path: Path) -> None:
+async def test_master_with_symlink_outside_archive_is_skipped(declared: Inventory, tmp_path: Path) -> None:
     link = tmp_path / "master-2/etc/kubernetes/pki/passwd"
     link.symlink_to("/etc/passwd")
-    made = await kept(declared, tmp_path / "backups", make_age_key(tmp_path / "key.txt")[1])
-    assert list(made.files) == ["master-1"]
-    assert made.failed == {"master-2": f"{link} is a link to /etc/passwd, which is not part of the archive"}
+    archived = await save_archive(declared, tmp_path / "backups", make_age_key(tmp_path / "key.txt")[1])
+    assert list(archived.files) == ["master-1"]
+    assert archived.failed == {"master-2": f"{link} is a link to /etc/passwd, which is not part of the archive"}
 
 
 @pytest.fixture
 async def archive(declared: Inventory, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> str:
-    """The address of an archive of both masters. The laptop has its key."""
+    """The address of an archive of both masters. The laptop has the key to decrypt it."""
     key, recipient = make_age_key(tmp_path / "key.txt")
     monkeypatch.setenv(IDENTITY, str(key))
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "laptop"))
-    return (await kept(declared, tmp_path / "backups", recipient)).path
+    return (await save_archive(declared, tmp_path / "backups", recipient)).path
 
 
-def files_of(folder: Path) -> dict[str, tuple[str, int, int]]:
-    """Every path with its mode and sha256, and with its owner."""
+def file_listing(directory: Path) -> dict[str, tuple[str, int, int]]:
+    """Return the mode, sha256 and owner of every path below ``directory``."""
     return {
-        path: (line, (folder / path).lstat().st_uid, (folder / path).lstat().st_gid)
-        for path, line in tree(folder).items()
+        path: (line, (directory / path).lstat().st_uid, (directory / path).lstat().st_gid)
+        for path, line in tree(directory).items()
     }
 
 
-async def test_destroyed_masters_get_equal_files(declared: Inventory, archive: str, tmp_path: Path) -> None:
-    before = [files_of(tmp_path / name / "etc") for name in MASTERS]
+async def test_put_back_recreates_deleted_files(declared: Inventory, archive: str, tmp_path: Path) -> None:
+    before = [file_listing(tmp_path / name / "etc") for name in MASTERS]
     for name in MASTERS:
         shutil.rmtree(tmp_path / name / "etc")
-    async with opened(declared) as cluster:
-        found = await plan_put_back(cluster, archive, INVENTORY)
-        assert {state for states in found.states.values() for state in states.values()} == {FileState.MISSING}
-        assert found.plan is not None
-        assert "SECRET" not in canonical_json(found.plan)
-        ended = await running.run_plan(cluster, found.plan)
-        assert ended.error is None
-        assert [files_of(tmp_path / name / "etc") for name in MASTERS] == before
+    async with open_cluster(declared) as cluster:
+        planned = await plan_put_back(cluster, archive, INVENTORY)
+        assert {state for states in planned.states.values() for state in states.values()} == {FileState.MISSING}
+        assert planned.plan is not None
+        assert "SECRET" not in canonical_json(planned.plan)
+        result = await running.run_plan(cluster, planned.plan)
+        assert result.error is None
+        assert [file_listing(tmp_path / name / "etc") for name in MASTERS] == before
         assert (await plan_put_back(cluster, archive, INVENTORY)).plan is None
-    texts = [path.read_bytes() for path in tmp_path.rglob("*") if path.is_file() and "/etc/" not in str(path)]
-    assert texts
-    assert not [text for text in texts if b"SECRET of all" in text], (
-        "no copy is left, neither on a host nor on the laptop"
+    contents = [path.read_bytes() for path in tmp_path.rglob("*") if path.is_file() and "/etc/" not in str(path)]
+    assert contents
+    assert not [content for content in contents if b"SECRET of all" in content], (
+        "no plaintext copy may remain on a host or on the laptop"
     )
 
 
-async def test_one_failed_master_can_be_resumed_or_undone(declared: Inventory, archive: str, tmp_path: Path) -> None:
+async def test_run_with_failed_master_can_be_resumed_and_rolled_back(
+    declared: Inventory, archive: str, tmp_path: Path
+) -> None:
     key = tmp_path / "master-1/etc/kubernetes/pki/ca.key"
     key.write_text("renewed since then")
-    before = files_of(tmp_path / "master-1/etc")
-    lost = files_of(tmp_path / "master-2/etc")
+    before = file_listing(tmp_path / "master-1/etc")
+    lost = file_listing(tmp_path / "master-2/etc")
     shutil.rmtree(tmp_path / "master-2/etc")
     (tmp_path / "master-2/etc").write_text("a disk that is not mounted")
-    async with opened(declared) as cluster:
-        found = await plan_put_back(cluster, archive, INVENTORY)
-        assert found.plan is not None
+    async with open_cluster(declared) as cluster:
+        planned = await plan_put_back(cluster, archive, INVENTORY)
+        assert planned.plan is not None
         with pytest.raises(HaltedError, match=r"commit\.files/master-2: failed"):
-            await running.run_plan(cluster, found.plan)
+            await running.run_plan(cluster, planned.plan)
         (tmp_path / "master-2/etc").unlink()
-        await running.resume(cluster, None, confirm=_refuse)
+        await running.resume(cluster, None, confirm=_fail_on_confirm)
         assert key.read_text() == "SECRET of all"
-        assert files_of(tmp_path / "master-2/etc") == lost
-        undoing = await undo.plan_undo(cluster, "rollback", None)
-        await undo.carry_out(undoing)
-        assert files_of(tmp_path / "master-1/etc") == before
+        assert file_listing(tmp_path / "master-2/etc") == lost
+        undo_plan = await undo.plan_undo(cluster, "rollback", None)
+        await undo.carry_out(undo_plan)
+        assert file_listing(tmp_path / "master-1/etc") == before
         assert tree(tmp_path / "master-2/etc").keys() == set()
 
 
 async def test_finished_run_cannot_be_undone(declared: Inventory, archive: str, tmp_path: Path) -> None:
-    """`finish` deletes the old files: a rollback would leave the master with neither."""
+    """`finish` deletes the old files, so a rollback would leave the master with neither the old nor the new ones."""
     key = tmp_path / "master-1/etc/kubernetes/pki/ca.key"
     key.write_text("renewed since then")
-    async with opened(declared) as cluster:
-        found = await plan_put_back(cluster, archive, INVENTORY)
-        assert found.plan is not None
-        await running.run_plan(cluster, found.plan)
-        await undo.carry_out(await undo.plan_undo(cluster, "finish", found.plan.run))
+    async with open_cluster(declared) as cluster:
+        planned = await plan_put_back(cluster, archive, INVENTORY)
+        assert planned.plan is not None
+        await running.run_plan(cluster, planned.plan)
+        await undo.carry_out(await undo.plan_undo(cluster, "finish", planned.plan.run))
         with pytest.raises(RefusedError, match="is finished: its old files on master-1 are deleted"):
-            await undo.plan_undo(cluster, "rollback", found.plan.run)
+            await undo.plan_undo(cluster, "rollback", planned.plan.run)
     assert key.read_text() == "SECRET of all"
 
 
-async def _refuse(plan: Plan) -> None:
+async def _fail_on_confirm(plan: Plan) -> None:
     raise AssertionError("this laptop knows the plan")
 
 
-async def test_archive_of_another_cluster_is_refused(declared: Inventory, archive: str, tmp_path: Path) -> None:
-    async with opened(declared.model_copy(update={"cluster": "prod-2"})) as cluster:
+async def test_foreign_or_invalid_archive_is_refused(declared: Inventory, archive: str, tmp_path: Path) -> None:
+    async with open_cluster(declared.model_copy(update={"cluster": "prod-2"})) as cluster:
         with pytest.raises(RefusedError, match=r"is of cluster contract, not of prod-2"):
             await plan_put_back(cluster, archive, INVENTORY)
-    async with opened(declared) as cluster:
+    async with open_cluster(declared) as cluster:
         for name in (archive, f"{archive}.none"):
             if name == archive:
                 Path(archive).write_bytes(b"SQLite format 3")

@@ -1,4 +1,4 @@
-"""Logins whose shell is not a plain one: it greets on both streams, or is no POSIX shell. Needs root."""
+"""Login shells that print a greeting on both streams or are not POSIX shells. Needs root."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from tests.integration.ssh.sshd import Sshd, add_user, remove_user
 pytestmark = pytest.mark.e2e
 
 SHELLS = {"bash": ".bashrc", "tcsh": ".tcshrc", "fish": ".config/fish/config.fish"}
-"""Login shells, and what each reads even for a command."""
+"""Each login shell, and the startup file that it reads even for a non-interactive command."""
 GREETING = "echo 'Welcome to production!'\necho 'act x 1 ended 0' \nsh -c 'echo 42 keys >&2'\n"
 
 
@@ -25,22 +25,22 @@ def login_of(shell: str) -> str:
 
 
 @pytest.fixture(scope="module")
-def server(public_folder: Path) -> Iterator[Sshd]:
-    """A server whose users share a home folder with a greeting for each shell."""
-    made = Sshd.make(public_folder / "shells")
+def server(public_directory: Path) -> Iterator[Sshd]:
+    """A server whose users share a home directory with a greeting for each shell."""
+    new_server = Sshd.make(public_directory / "shells")
     for shell, file in SHELLS.items():
         add_user(login_of(shell), "throw-away", "{name} ALL=(ALL) NOPASSWD: ALL\n", shutil.which(shell) or shell)
-        path = made.folder / file
+        path = new_server.folder / file
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_text(GREETING)
-    yield made
-    made.stop()
+    yield new_server
+    new_server.stop()
     for shell in SHELLS:
         remove_user(login_of(shell))
 
 
 @pytest.mark.parametrize("shell", SHELLS)
-async def test_every_verb_works_through_any_login_shell(server: Sshd, shell: str, tmp_path: Path) -> None:
+async def test_every_operation_works_through_any_login_shell(server: Sshd, shell: str, tmp_path: Path) -> None:
     declared = host(server, user=login_of(shell), state=tmp_path / "state")
-    async with Fleet(inventory(declared), TEXTS, None, patience=HASTE) as fleet:
-        await use_every_verb((await fleet.open(["master-1"]))["master-1"], tmp_path)
+    async with Fleet(inventory(declared), TEXTS, None, patience=HASTE) as pool:
+        await use_every_verb((await pool.open(["master-1"]))["master-1"], tmp_path)

@@ -1,4 +1,4 @@
-"""Check that a simulated host keeps the contract of a real one: every story here runs on both."""
+"""A simulated host meets the same contract as a real one: every scenario here runs on both."""
 
 from __future__ import annotations
 
@@ -28,13 +28,13 @@ RUN, FIRST, SECOND = "run", "1-aaaa", "2-bbbb"
 CONTENT = b"0123456789" * 1000
 
 
-class Place(Protocol):
-    """One host, and what a story needs in addition to the verbs."""
+class ScenarioHost(Protocol):
+    """One host, with the helpers that a scenario needs besides `Remote`."""
 
     @property
-    def folder(self) -> str: ...
+    def directory(self) -> str: ...
 
-    async def laptop(self) -> Remote: ...
+    async def connect(self) -> Remote: ...
 
     def write(self, path: str, content: bytes) -> None: ...
 
@@ -43,15 +43,15 @@ class Place(Protocol):
     def kill(self, step: str, attempt: str) -> None: ...
 
 
-class RealPlace:
+class RealScenarioHost:
     """A host behind a real sshd."""
 
     def __init__(self, site: SshSite) -> None:
         self._site = site
-        self.folder = f"{site.state}/{RUN}"
+        self.directory = f"{site.state}/{RUN}"
 
-    async def laptop(self) -> Remote:
-        return await self._site.laptop()
+    async def connect(self) -> Remote:
+        return await self._site.connect()
 
     def write(self, path: str, content: bytes) -> None:
         Path(path).write_bytes(content)
@@ -63,16 +63,16 @@ class RealPlace:
         self._site.kill_wrapper(step, attempt)
 
 
-class SimPlace:
+class SimScenarioHost:
     """The simulated master-1."""
 
-    folder = f"{STATE}/{RUN}"
+    directory = f"{STATE}/{RUN}"
 
     def __init__(self) -> None:
         self._world = make_world()
         self._host = self._world.masters[0]
 
-    async def laptop(self) -> Remote:
+    async def connect(self) -> Remote:
         return SimRemote(self._world, self._host, Line())
 
     def write(self, path: str, content: bytes) -> None:
@@ -93,129 +93,133 @@ def remove(path: str) -> Command:
     return Command(("rm", "-f", path), timeout_s=20)
 
 
-# --- the stories ------------------------------------------------------------------------------------------
+# --- scenarios --------------------------------------------------------------------------------------------
 
 
-async def a_look_tells_the_exit_status(place: Place) -> None:
-    remote = await place.laptop()
+async def probe_returns_exit_status(target: ScenarioHost) -> None:
+    remote = await target.connect()
     await remote.settle(RUN, FIRST, 5)
-    place.write(f"{place.folder}/file", b"x")
-    assert (await remote.look(Command(("test", "-s", f"{place.folder}/file")))).exit_code == 0
-    assert (await remote.look(Command(("test", "-s", f"{place.folder}/none")))).exit_code == 1
-    assert (await remote.look(Command(("stat", "-c", "%s", f"{place.folder}/file")))).stdout == b"1\n"
+    target.write(f"{target.directory}/file", b"x")
+    assert (await remote.look(Command(("test", "-s", f"{target.directory}/file")))).exit_code == 0
+    assert (await remote.look(Command(("test", "-s", f"{target.directory}/none")))).exit_code == 1
+    assert (await remote.look(Command(("stat", "-c", "%s", f"{target.directory}/file")))).stdout == b"1\n"
 
 
-async def an_act_tells_how_it_ended(place: Place) -> None:
-    remote = await place.laptop()
+async def action_returns_its_outcome(target: ScenarioHost) -> None:
+    remote = await target.connect()
     await remote.settle(RUN, FIRST, 5)
     assert (await remote.act("stop.good", FIRST, Command(("true",)))).ended is Ended.DONE
     failed = await remote.act("stop.bad", FIRST, FAILING)
     assert (failed.ended, failed.exit_code, failed.log.strip()) == (Ended.FAILED, 9, "why")
-    records = {it.step: it for it in (await remote.settle(RUN, FIRST, 5)).records}
+    records = {record.step: record for record in (await remote.settle(RUN, FIRST, 5)).records}
     assert [(records[step].state, records[step].exit_code) for step in ("stop.good", "stop.bad")] == [
         (ActState.ENDED, 0),
         (ActState.ENDED, 9),
     ]
 
 
-async def an_act_runs_once_per_attempt(place: Place) -> None:
-    remote = await place.laptop()
+async def action_runs_once_per_attempt(target: ScenarioHost) -> None:
+    remote = await target.connect()
     await remote.settle(RUN, FIRST, 5)
-    path = f"{place.folder}/file"
+    path = f"{target.directory}/file"
     for content in (b"one", b"two"):
-        place.write(path, content)
+        target.write(path, content)
         assert (await remote.act("stop.once", FIRST, remove(path))).ended is Ended.DONE
-    assert place.read(path) == b"two"
+    assert target.read(path) == b"two"
     await remote.settle(RUN, SECOND, 5)
     assert (await remote.act("stop.once", SECOND, remove(path))).ended is Ended.DONE
-    assert place.read(path) is None
+    assert target.read(path) is None
 
 
-async def an_act_without_a_settle_is_our_own_mistake(place: Place) -> None:
+async def action_without_settle_raises(target: ScenarioHost) -> None:
     with pytest.raises(RuntimeError, match="settle"):
-        await (await place.laptop()).act("stop.x", FIRST, Command(("true",)))
+        await (await target.connect()).act("stop.x", FIRST, Command(("true",)))
 
 
-async def settle_waits_for_an_act_of_a_laptop_that_has_gone(place: Place) -> None:
-    remote, other = await place.laptop(), await place.laptop()
+async def settle_waits_for_action_of_vanished_laptop(target: ScenarioHost) -> None:
+    remote, other = await target.connect(), await target.connect()
     await remote.settle(RUN, FIRST, 5)
-    acting = asyncio.create_task(remote.act("stop.slow", FIRST, SLOW))
+    task = asyncio.create_task(remote.act("stop.slow", FIRST, SLOW))
     await asyncio.sleep(0.8)
-    acting.cancel()
+    task.cancel()
     assert (await other.settle(RUN, SECOND, 0)).busy_with == f"stop.slow/{FIRST}"
     settled = await other.settle(RUN, SECOND, 5)
-    assert [(it.attempt, it.state, it.exit_code) for it in settled.records] == [(1, ActState.ENDED, 6)]
+    assert [(record.attempt, record.state, record.exit_code) for record in settled.records] == [(1, ActState.ENDED, 6)]
 
 
-async def an_older_attempt_can_do_nothing_more(place: Place) -> None:
-    remote, other = await place.laptop(), await place.laptop()
+async def older_attempt_is_fenced(target: ScenarioHost) -> None:
+    remote, other = await target.connect(), await target.connect()
     await remote.settle(RUN, FIRST, 5)
     assert (await other.settle(RUN, SECOND, 5)).ok
-    path = f"{place.folder}/file"
-    place.write(path, b"x")
+    path = f"{target.directory}/file"
+    target.write(path, b"x")
     assert (await remote.act("stop.late", FIRST, remove(path))).ended is Ended.FENCED
-    assert (await remote.push(BytesSource(CONTENT), f"{place.folder}/pushed", "", FIRST)).ended is Ended.FENCED
+    assert (await remote.push(BytesSource(CONTENT), f"{target.directory}/pushed", "", FIRST)).ended is Ended.FENCED
     assert (await remote.settle(RUN, FIRST, 5)).fenced_by == SECOND
-    assert (place.read(path), place.read(f"{place.folder}/pushed")) == (b"x", None)
+    assert (target.read(path), target.read(f"{target.directory}/pushed")) == (b"x", None)
 
 
-async def a_second_laptop_with_the_same_number_is_fenced(place: Place) -> None:
-    remote, other = await place.laptop(), await place.laptop()
+async def second_laptop_with_same_attempt_number_is_fenced(target: ScenarioHost) -> None:
+    remote, other = await target.connect(), await target.connect()
     assert (await remote.settle(RUN, FIRST, 5)).ok
     assert (await remote.settle(RUN, FIRST, 5)).ok
     assert (await other.settle(RUN, "1-zzzz", 5)).fenced_by == FIRST
     assert (await other.act("stop.x", "1-zzzz", Command(("true",)))).ended is Ended.FENCED
 
 
-async def an_act_that_was_killed_runs_again_only_in_a_later_attempt(place: Place) -> None:
-    remote = await place.laptop()
+async def killed_action_runs_again_only_in_later_attempt(target: ScenarioHost) -> None:
+    remote = await target.connect()
     await remote.settle(RUN, FIRST, 5)
-    acting = asyncio.create_task(remote.act("stop.slow", FIRST, SLOW))
+    task = asyncio.create_task(remote.act("stop.slow", FIRST, SLOW))
     await asyncio.sleep(0.8)
-    place.kill("stop.slow", FIRST)
-    assert (await acting).ended is Ended.DIED
+    target.kill("stop.slow", FIRST)
+    assert (await task).ended is Ended.DIED
     assert (await remote.act("stop.slow", FIRST, SLOW)).ended is Ended.DIED
     settled = await remote.settle(RUN, SECOND, 5)
-    assert [it.state for it in settled.records] == [ActState.DIED]
+    assert [record.state for record in settled.records] == [ActState.DIED]
     assert (await remote.act("stop.slow", SECOND, SLOW)).exit_code == 6
 
 
-async def a_push_brings_the_file_or_none(place: Place) -> None:
-    remote = await place.laptop()
+async def push_is_all_or_nothing(target: ScenarioHost) -> None:
+    remote = await target.connect()
     await remote.settle(RUN, FIRST, 5)
-    path, sha256 = f"{place.folder}/snapshot.db", hashlib.sha256(CONTENT).hexdigest()
+    path, sha256 = f"{target.directory}/snapshot.db", hashlib.sha256(CONTENT).hexdigest()
     wrong = await remote.push(BytesSource(b"other"), path, sha256, FIRST)
     assert wrong.ended is Ended.FAILED and hashlib.sha256(b"other").hexdigest() in wrong.detail
-    assert place.read(path) is None
+    assert target.read(path) is None
     for _ in range(2):
         assert (await remote.push(BytesSource(CONTENT), path, sha256, FIRST)).ended is Ended.DONE
-        assert place.read(path) == CONTENT
+        assert target.read(path) == CONTENT
     assert b"".join([chunk async for chunk in remote.read(path)]) == CONTENT
     with pytest.raises(HostError, match="nothing"):
-        [chunk async for chunk in remote.read(f"{place.folder}/nothing")]
+        [chunk async for chunk in remote.read(f"{target.directory}/nothing")]
 
 
-STORIES: list[Callable[[Place], Awaitable[None]]] = [
-    a_look_tells_the_exit_status,
-    an_act_tells_how_it_ended,
-    an_act_runs_once_per_attempt,
-    an_act_without_a_settle_is_our_own_mistake,
-    settle_waits_for_an_act_of_a_laptop_that_has_gone,
-    an_older_attempt_can_do_nothing_more,
-    a_second_laptop_with_the_same_number_is_fenced,
-    an_act_that_was_killed_runs_again_only_in_a_later_attempt,
-    a_push_brings_the_file_or_none,
+SCENARIOS: list[Callable[[ScenarioHost], Awaitable[None]]] = [
+    probe_returns_exit_status,
+    action_returns_its_outcome,
+    action_runs_once_per_attempt,
+    action_without_settle_raises,
+    settle_waits_for_action_of_vanished_laptop,
+    older_attempt_is_fenced,
+    second_laptop_with_same_attempt_number_is_fenced,
+    killed_action_runs_again_only_in_later_attempt,
+    push_is_all_or_nothing,
 ]
 
 
-@pytest.mark.parametrize("story", STORIES)
-async def test_story_on_a_real_host(story: Callable[[Place], Awaitable[None]], sshd: Sshd, tmp_path: Path) -> None:
+@pytest.mark.parametrize("scenario", SCENARIOS)
+async def test_scenario_on_real_host(
+    scenario: Callable[[ScenarioHost], Awaitable[None]], sshd: Sshd, tmp_path: Path
+) -> None:
     async with ssh_site(sshd, tmp_path) as site:
-        await story(RealPlace(site))
+        await scenario(RealScenarioHost(site))
 
 
-@pytest.mark.parametrize("story", STORIES)
-def test_story_on_a_simulated_host(story: Callable[[Place], Awaitable[None]], monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize("scenario", SCENARIOS)
+def test_scenario_on_simulated_host(
+    scenario: Callable[[ScenarioHost], Awaitable[None]], monkeypatch: pytest.MonkeyPatch
+) -> None:
     async def slow(world: World, host: SimHost, call: Call) -> int:
         await asyncio.sleep(1.5)
         return 6
@@ -227,7 +231,7 @@ def test_story_on_a_simulated_host(story: Callable[[Place], Awaitable[None]], mo
     monkeypatch.setitem(programs.ACTS, "slow.sh", slow)
     monkeypatch.setitem(programs.ACTS, "failing.sh", failing)
 
-    async def told() -> None:
-        await story(SimPlace())
+    async def run_scenario() -> None:
+        await scenario(SimScenarioHost())
 
-    play(told())
+    play(run_scenario())

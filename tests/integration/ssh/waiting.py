@@ -1,4 +1,4 @@
-"""Waits for a condition on a host."""
+"""Wait asynchronously for a condition on a host."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from collections.abc import Callable
 
 
 async def until(condition: Callable[[], bool], limit_s: float = 15) -> None:
-    give_up = time.monotonic() + limit_s
+    deadline = time.monotonic() + limit_s
     while not condition():
-        assert time.monotonic() < give_up, "it did not happen in time"
+        assert time.monotonic() < deadline, "timed out waiting for the condition"
         await asyncio.sleep(0.02)

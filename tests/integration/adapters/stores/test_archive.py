@@ -1,4 +1,4 @@
-"""Archives of hosts' files: what `tar` writes is read, and `tar` reads what is written."""
+"""Archives of hosts' files are compatible with `tar` in both directions."""
 
 from __future__ import annotations
 
@@ -21,36 +21,46 @@ FILES = (
 ABOUT = About(cluster="prod-1", taken_at_utc="2026-11-23T03:00:07Z", folders={}, shared_files={})
 
 
-def entry(name: str, kind: bytes, size: int = 0, **headers: str) -> bytes:
-    made = io.BytesIO()
-    with tarfile.open(fileobj=made, mode="w", format=tarfile.PAX_FORMAT) as archive:
+def single_entry_archive(name: str, kind: bytes, size: int = 0, **headers: str) -> bytes:
+    buffer = io.BytesIO()
+    with tarfile.open(fileobj=buffer, mode="w", format=tarfile.PAX_FORMAT) as archive:
         info = tarfile.TarInfo(name)
         info.type, info.size, info.pax_headers = kind, size, headers
         archive.addfile(info, io.BytesIO(bytes(size)))
-    return made.getvalue()
+    return buffer.getvalue()
 
 
-def test_each_host_has_a_folder_with_owner_mode_and_label(tmp_path: Path) -> None:
+def test_each_host_has_directory_with_owner_mode_and_label(tmp_path: Path) -> None:
     archive = tmp_path / "archive.tar"
     archive.write_bytes(write_archive(ABOUT, {"master-1": FILES, "master-2": FILES[:1]}))
-    found = {it.path: it for it in read_files(archive.read_bytes())}
-    assert About.model_validate_json(found.pop("/archive.json").content) == ABOUT
+    files_by_path = {file.path: file for file in read_files(archive.read_bytes())}
+    assert About.model_validate_json(files_by_path.pop("/archive.json").content) == ABOUT
     assert [
-        (path, it.mode, it.uid, it.gid, it.user, it.label, it.content, it.target) for path, it in found.items()
+        (path, file.mode, file.uid, file.gid, file.user, file.label, file.content, file.target)
+        for path, file in files_by_path.items()
     ] == [
-        (f"/master-{number}{it.path}", it.mode, it.uid, it.gid, it.user, it.label, it.content, it.target)
+        (
+            f"/master-{number}{file.path}",
+            file.mode,
+            file.uid,
+            file.gid,
+            file.user,
+            file.label,
+            file.content,
+            file.target,
+        )
         for number, files in ((1, FILES), (2, FILES[:1]))
-        for it in files
+        for file in files
     ]
-    listed = subprocess.run(["tar", "-tvf", archive], capture_output=True, text=True, check=True).stdout
-    assert "-rw------- etcd/etcd" in listed
+    listing = subprocess.run(["tar", "-tvf", archive], capture_output=True, text=True, check=True).stdout
+    assert "-rw------- etcd/etcd" in listing
 
 
-def test_second_name_of_a_file_becomes_a_copy(tmp_path: Path) -> None:
+def test_hard_link_becomes_copy(tmp_path: Path) -> None:
     (tmp_path / "a").write_text("text")
     (tmp_path / "b").hardlink_to(tmp_path / "a")
-    made = subprocess.run(["tar", "-cf-", "-C", tmp_path, "a", "b"], capture_output=True, check=True).stdout
-    assert [(it.path, it.kind, it.content) for it in read_files(made)] == [
+    archive = subprocess.run(["tar", "-cf-", "-C", tmp_path, "a", "b"], capture_output=True, check=True).stdout
+    assert [(file.path, file.kind, file.content) for file in read_files(archive)] == [
         ("/a", Kind.FILE, b"text"),
         ("/b", Kind.FILE, b"text"),
     ]
@@ -59,10 +69,10 @@ def test_second_name_of_a_file_becomes_a_copy(tmp_path: Path) -> None:
 @pytest.mark.parametrize("kind", [tarfile.CHRTYPE, tarfile.BLKTYPE, tarfile.FIFOTYPE])
 def test_device_is_refused(kind: bytes) -> None:
     with pytest.raises(ValueError, match="neither a file nor a folder nor a link"):
-        read_files(entry("etc/kubernetes/disk", kind))
+        read_files(single_entry_archive("etc/kubernetes/disk", kind))
 
 
-def test_many_names_of_a_large_file_are_refused(tmp_path: Path) -> None:
+def test_many_hard_links_to_large_file_are_refused(tmp_path: Path) -> None:
     (tmp_path / "0").write_bytes(bytes(100_000))
     for number in range(1, 9):
         (tmp_path / str(number)).hardlink_to(tmp_path / "0")
@@ -71,18 +81,18 @@ def test_many_names_of_a_large_file_are_refused(tmp_path: Path) -> None:
 
 
 def test_file_that_is_larger_than_its_archive_is_refused() -> None:
-    """Some bytes can stand for a terabyte of zeros."""
-    holes = {
+    """A sparse file of a few bytes can expand to a terabyte of zeros."""
+    sparse_headers = {
         "GNU.sparse.major": "1",
         "GNU.sparse.minor": "0",
         "GNU.sparse.name": "x",
         "GNU.sparse.realsize": str(1 << 40),
     }
     with pytest.raises(ValueError, match="archive"):
-        read_files(entry("etc/x", tarfile.REGTYPE, 512, **holes))
+        read_files(single_entry_archive("etc/x", tarfile.REGTYPE, 512, **sparse_headers))
 
 
 @pytest.mark.parametrize("cut", [100, 700])
-def test_damaged_archive_is_refused(cut: int) -> None:
+def test_truncated_archive_is_refused(cut: int) -> None:
     with pytest.raises(ValueError, match="damaged archive"):
         read_files(write_archive(ABOUT, {"master-1": FILES})[:cut])

@@ -1,4 +1,4 @@
-"""Transfers to and from an object store whose link is slow, stalls or is cut."""
+"""Transfers to and from an object store over a connection that is slow, stalls or drops."""
 
 from __future__ import annotations
 
@@ -21,8 +21,8 @@ from tests.support.ports import free_ports
 from tests.support.s3 import PIECE_BYTES, S3, Link, serving
 
 CONTENT = random.Random(0).randbytes(16 * PIECE_BYTES)
-PATIENT = Limits(pause_s=0.001)
-HASTY = replace(PATIENT, stalled_s=0.5)
+LONG_TIMEOUTS = Limits(pause_s=0.001)
+SHORT_TIMEOUTS = replace(LONG_TIMEOUTS, stalled_s=0.5)
 
 
 @pytest.fixture
@@ -46,37 +46,37 @@ async def upload(directory: Path, limits: Limits, content: bytes = CONTENT) -> N
     await ObjectFiles(Objects("s3", "b", ""), limits).add("a.db", directory / "part", sent, lambda _: None)
 
 
-async def test_slow_transfers_outlast_the_limits(s3: S3, tmp_path: Path) -> None:
+async def test_slow_but_steady_transfer_does_not_time_out(s3: S3, tmp_path: Path) -> None:
     s3.downloads = s3.uploads = [Link(pause_s=0.15)]
-    await upload(tmp_path, replace(PATIENT, stalled_s=2, give_up_s=0))
+    await upload(tmp_path, replace(LONG_TIMEOUTS, stalled_s=2, give_up_s=0))
     assert (s3.objects, s3.offsets) == ({"a.db": CONTENT}, [0])
 
 
 @pytest.mark.parametrize("stalls", [False, True])
-async def test_a_download_resumes_where_it_stopped(s3: S3, stalls: bool) -> None:
+async def test_download_resumes_where_it_stopped(s3: S3, stalls: bool) -> None:
     s3.downloads = [Link(most_bytes=6 * PIECE_BYTES, stalls=stalls)]
-    assert await download(s3, HASTY) == CONTENT
+    assert await download(s3, SHORT_TIMEOUTS) == CONTENT
     assert s3.offsets[-1] > len(CONTENT) / 2
 
 
-async def test_a_download_outlasts_the_retries_of_the_library(s3: S3) -> None:
+async def test_download_continues_after_library_retries_are_exhausted(s3: S3) -> None:
     s3.downloads = [Link(most_bytes=3 * PIECE_BYTES), *[Link(status=503)] * 20, Link()]
-    assert await download(s3, PATIENT) == CONTENT
+    assert await download(s3, LONG_TIMEOUTS) == CONTENT
 
 
-async def test_an_empty_object_is_downloaded(s3: S3) -> None:
-    assert await download(s3, PATIENT, b"") == b""
+async def test_empty_object_is_downloaded(s3: S3) -> None:
+    assert await download(s3, LONG_TIMEOUTS, b"") == b""
 
 
-async def test_a_stalled_download_times_out(s3: S3) -> None:
+async def test_stalled_download_times_out(s3: S3) -> None:
     s3.downloads = [Link(most_bytes=0, stalls=True)]
     with pytest.raises(OrchestratorError, match=r"cannot read s3://b/a\.db: the download stalled; nothing arrived"):
-        await download(s3, replace(HASTY, give_up_s=0))
+        await download(s3, replace(SHORT_TIMEOUTS, give_up_s=0))
 
 
-async def test_two_versions_of_an_object_are_never_joined(s3: S3) -> None:
+async def test_download_fails_if_object_is_replaced(s3: S3) -> None:
     s3.objects["a.db"], s3.downloads = CONTENT, [Link(most_bytes=3 * PIECE_BYTES, stalls=True)]
-    pieces = ObjectFiles(Objects("s3", "b", "a.db"), HASTY).chunks()
+    pieces = ObjectFiles(Objects("s3", "b", "a.db"), SHORT_TIMEOUTS).chunks()
     await anext(pieces)
     s3.objects["a.db"] = CONTENT[::-1]
     with pytest.raises(OrchestratorError, match="replaced during the download"):
@@ -84,17 +84,19 @@ async def test_two_versions_of_an_object_are_never_joined(s3: S3) -> None:
 
 
 @pytest.mark.parametrize("stalls", [False, True])
-async def test_an_upload_repeats_a_part(s3: S3, tmp_path: Path, stalls: bool, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_upload_retries_failed_part(
+    s3: S3, tmp_path: Path, stalls: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(objects, "_PIECE_BYTES", 4 * PIECE_BYTES)
     s3.uploads = [Link(most_bytes=PIECE_BYTES, stalls=stalls), Link()]
-    await upload(tmp_path, replace(PATIENT, part_s=2))
+    await upload(tmp_path, replace(LONG_TIMEOUTS, part_s=2))
     assert (s3.objects, len(s3.parts)) == ({"a.db": CONTENT}, 4)
 
 
-async def test_a_stalled_upload_times_out(s3: S3, tmp_path: Path) -> None:
+async def test_stalled_upload_times_out(s3: S3, tmp_path: Path) -> None:
     s3.uploads = [Link(most_bytes=0, stalls=True)]
     with pytest.raises(OrchestratorError, match=r"cannot keep s3://b/a\.db: the request timed out"):
-        await upload(tmp_path, replace(PATIENT, part_s=0.2))
+        await upload(tmp_path, replace(LONG_TIMEOUTS, part_s=0.2))
 
 
 @pytest.mark.parametrize(
@@ -106,23 +108,23 @@ async def test_a_stalled_upload_times_out(s3: S3, tmp_path: Path) -> None:
         (Link(status=503), "HTTP 503 Service Unavailable: Mocked"),
     ],
 )
-async def test_an_upload_stays_if_it_cannot_be_read_back(s3: S3, tmp_path: Path, link: Link, cause: str) -> None:
+async def test_upload_is_kept_if_it_cannot_be_read_back(s3: S3, tmp_path: Path, link: Link, cause: str) -> None:
     s3.downloads = [link]
     with pytest.raises(OrchestratorError, match=f"was uploaded, but cannot be read back: {cause}"):
-        await upload(tmp_path, replace(HASTY if link.stalls else PATIENT, give_up_s=0))
+        await upload(tmp_path, replace(SHORT_TIMEOUTS if link.stalls else LONG_TIMEOUTS, give_up_s=0))
     assert s3.objects == {"a.db": CONTENT}
 
 
-async def test_an_upload_that_differs_is_deleted(s3: S3, tmp_path: Path) -> None:
+async def test_corrupted_upload_is_deleted(s3: S3, tmp_path: Path) -> None:
     with pytest.raises(OrchestratorError, match="differs from the sent one"):
-        await upload(tmp_path, PATIENT, CONTENT[::-1])
+        await upload(tmp_path, LONG_TIMEOUTS, CONTENT[::-1])
     assert s3.objects == {}
 
 
 async def test_errors_name_the_cause(s3: S3, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("AWS_ENDPOINT_URL", f"http://127.0.0.1:{free_ports(1)[0]}")
     with pytest.raises(OrchestratorError, match=r"a\.db: Connection refused$"):
-        await download(s3, PATIENT)
+        await download(s3, LONG_TIMEOUTS)
     monkeypatch.delenv("AWS_ALLOW_HTTP")
     with pytest.raises(OrchestratorError, match="set AWS_ALLOW_HTTP=true"):
-        await download(s3, PATIENT)
+        await download(s3, LONG_TIMEOUTS)

@@ -1,4 +1,4 @@
-"""A private folder for arriving files: removed with its command, even if that was killed."""
+"""The spool, a private directory for incoming files, is removed when its command exits or is killed."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from pathlib import Path
 from orchestrator.adapters.stores.spool import Spool, passing_spool, private_file
 from tests.support.watching import started, wait_until
 
-WAITS = """
+HOLD_SPOOL_SCRIPT = """
 import sys, pathlib, time
 from orchestrator.adapters.stores.spool import passing_spool
 with passing_spool(pathlib.Path(sys.argv[1])) as spool:
@@ -29,35 +29,35 @@ def test_spool_is_private_and_removed_at_end(tmp_path: Path) -> None:
     assert list((tmp_path / "below").iterdir()) == []
 
 
-def test_spool_that_a_power_cut_has_left_is_removed_by_next_command(tmp_path: Path) -> None:
+def test_spool_left_by_power_loss_is_removed_by_next_command(tmp_path: Path) -> None:
     (tmp_path / "spool-old").mkdir()
     with passing_spool(tmp_path) as spool:
         assert list(tmp_path.iterdir()) == [spool.path]
 
 
 def test_spool_of_killed_command_is_removed(tmp_path: Path) -> None:
-    with started([sys.executable, "-c", WAITS, tmp_path], stdout=subprocess.PIPE) as process:
+    with started([sys.executable, "-c", HOLD_SPOOL_SCRIPT, tmp_path], stdout=subprocess.PIPE) as process:
         assert process.stdout
         assert process.stdout.readline() == "there\n"
         with passing_spool(tmp_path) as spool:
-            others = [it for it in tmp_path.iterdir() if it != spool.path]
-            assert len(others) == 1, "a living command's folder stays"
+            others = [path for path in tmp_path.iterdir() if path != spool.path]
+            assert len(others) == 1, "the spool of a running command must stay"
         process.send_signal(signal.SIGKILL)
     wait_until(lambda: not any(tmp_path.iterdir()))
 
 
-def test_spools_that_begin_together_keep_their_files(tmp_path: Path) -> None:
-    def use(number: int) -> bool:
+def test_concurrent_spools_keep_their_files(tmp_path: Path) -> None:
+    def use_spool(number: int) -> bool:
         with passing_spool(tmp_path) as spool:
             spool.part("x").write_text(str(number))
             os.sched_yield()
             return spool.part("x").exists()
 
     with ThreadPoolExecutor(16) as pool:
-        assert all(pool.map(use, range(800)))
+        assert all(pool.map(use_spool, range(800)))
 
 
-def test_a_planted_link_gets_no_secret(tmp_path: Path) -> None:
+def test_private_file_does_not_follow_planted_symlink(tmp_path: Path) -> None:
     (tmp_path / "theirs").write_text("as before")
     (tmp_path / "backup.part").symlink_to("theirs")
     with private_file(tmp_path / "backup.part") as file:
@@ -66,6 +66,6 @@ def test_a_planted_link_gets_no_secret(tmp_path: Path) -> None:
     assert (tmp_path / "backup.part").lstat().st_mode & 0o777 == 0o600
 
 
-def test_a_size_that_does_not_fit_is_known_before(tmp_path: Path) -> None:
+def test_insufficient_disk_space_is_detected_in_advance(tmp_path: Path) -> None:
     assert Spool(tmp_path).why_no_room(1) == ""
     assert f"but {tmp_path} has" in Spool(tmp_path).why_no_room(10**17)
