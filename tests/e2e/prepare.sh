@@ -1,5 +1,5 @@
 #!/bin/sh
-# Says what `make e2e` changes on this machine, then installs the Debian packages that are missing.
+# Prints what `make e2e` changes on this machine, then installs the missing Debian packages.
 set -eu
 if [ "$(id -u)" != 0 ]; then
     echo "error: make e2e needs root: it installs packages, creates users and runs Docker" >&2

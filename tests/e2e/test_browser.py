@@ -18,7 +18,7 @@ FRAME = """<!doctype html><title>not loaded</title>
     const shown = this.contentDocument.documentElement;
     document.title = [shown.scrollWidth, shown.querySelectorAll('svg rect').length].join(' ')"></iframe>
 """
-"""The page on a narrow screen; its title tells how wide the page is, and how many bars it draws."""
+"""Shows the page in a narrow frame, and puts the page's width and its number of bars into the title."""
 
 
 def test_report_fits_on_a_narrow_screen(tmp_path: Path) -> None:
@@ -26,10 +26,10 @@ def test_report_fits_on_a_narrow_screen(tmp_path: Path) -> None:
     frame = tmp_path / "frame.html"
     frame.write_text(FRAME.format(width=NARROW, page=html.escape(text)), encoding="utf-8")
     ended = chromium(frame, "--dump-dom")
-    found = re.search(r"<title>(\d+) (\d+)</title>", ended.stdout)
-    assert found, ended
-    assert int(found[1]) <= NARROW
-    assert int(found[2]) > 20
+    match = re.search(r"<title>(\d+) (\d+)</title>", ended.stdout)
+    assert match, ended
+    assert int(match[1]) <= NARROW
+    assert int(match[2]) > 20
     assert "CONSOLE" not in ended.stderr
 
 

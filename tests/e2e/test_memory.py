@@ -1,4 +1,4 @@
-"""The laptop's memory does not grow with the snapshot: the file is mapped, and pushed as a stream."""
+"""The laptop's memory use does not grow with the snapshot, because the file is memory-mapped and streamed."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from tools.bench.memory import measure, spread, three_hosts
 pytestmark = pytest.mark.soak
 
 MAX_BYTES, MAX_SPREAD = 150_000_000, 1.10
-KEYS = 105_000  # with values of 3000 bytes this is the snapshot of the lab's tests, which is made once
+KEYS = 105_000  # with 3000-byte values this is the lab tests' snapshot, so it is created only once
 
 
 def test_memory_does_not_grow_with_snapshot() -> None:

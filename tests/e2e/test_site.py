@@ -1,4 +1,4 @@
-"""`make docs`: every page becomes one of the site, without a warning."""
+"""`make docs` builds every page into the site without a warning."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""`python -m tests.e2e.lab up|down|reset`: the lab for play."""
+"""`python -m tests.e2e.lab up|down|reset`: manage a lab for trying things out."""
 
 import sys
 import time
@@ -39,12 +39,12 @@ def up(lab: Lab) -> None:
 
 def main() -> int:
     lab = Lab.from_environment()
-    act = {"up": up, "down": Lab.down, "reset": Lab.reset}.get(sys.argv[1] if len(sys.argv) == 2 else "")
-    if act is None:
+    action = {"up": up, "down": Lab.down, "reset": Lab.reset}.get(sys.argv[1] if len(sys.argv) == 2 else "")
+    if action is None:
         print(__doc__, file=sys.stderr)
         return 64
     try:
-        act(lab)
+        action(lab)
     except LabError as error:
         print(f"error: {error}\nnext: make lab-down, then make lab-up", file=sys.stderr)
         return 1

@@ -1,4 +1,4 @@
-"""How the lab runs commands on this machine, several at a time, and waits."""
+"""Helpers to run local commands, run actions in parallel, and wait for conditions."""
 
 import os
 import subprocess
@@ -12,7 +12,7 @@ T = TypeVar("T")
 
 
 class LabError(Exception):
-    """A command of the lab failed; the message has its output."""
+    """A lab command failed. The message contains its output."""
 
 
 def run(
@@ -21,18 +21,18 @@ def run(
     """Run a command and return its standard output. Raises LabError if it fails or times out."""
     variables = {**os.environ, **(environment or {})}
     try:
-        done = subprocess.run(argv, input=stdin, capture_output=True, check=False, env=variables, timeout=within_s)
+        result = subprocess.run(argv, input=stdin, capture_output=True, check=False, env=variables, timeout=within_s)
     except subprocess.TimeoutExpired as error:
         raise LabError(f"{' '.join(argv)}: no end within {within_s} s\n{(error.stderr or b'').decode()}") from error
-    if done.returncode != 0:
-        raise LabError(f"{' '.join(argv)}: exit {done.returncode}\n{done.stderr.decode(errors='replace')}")
-    return done.stdout.decode()
+    if result.returncode != 0:
+        raise LabError(f"{' '.join(argv)}: exit {result.returncode}\n{result.stderr.decode(errors='replace')}")
+    return result.stdout.decode()
 
 
-def each(chosen: Iterable[T], act: Callable[[T], object]) -> None:
-    """Act on all items at the same time; when all have ended, raise the first error."""
+def each(items: Iterable[T], action: Callable[[T], object]) -> None:
+    """Run the action on all items in parallel. Wait for all of them, then raise the first error."""
     with ThreadPoolExecutor() as pool:
-        for _ in pool.map(act, chosen):
+        for _ in pool.map(action, items):
             pass
 
 

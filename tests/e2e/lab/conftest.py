@@ -1,4 +1,4 @@
-"""Fixtures of the lab: it starts once, is reset before each case, and is never skipped."""
+"""Lab fixtures. The lab starts once, is reset before each test, and is never skipped."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from tests.e2e.lab.truth import Backup, back_up
 from tests.support.snapshots import make_snapshot
 
 SNAPSHOTS = DEFAULT.folder / "snapshots"
-"""Snapshots that all labs share. They stay between runs, because large ones take long to make."""
+"""Snapshots that all labs share. They are kept between runs, because large ones are slow to create."""
 KEYS, VALUE_BYTES = 5000, 3000  # 20 MB
 
 Change = Callable[[Any], object]
@@ -30,7 +30,7 @@ def small_snapshot() -> Path:
 
 @pytest.fixture(scope="session")
 def lab() -> Iterator[Lab]:
-    """The lab that LAB and LAB_SUBNET name. If it was up before, it stays up, with its first data."""
+    """The lab selected by LAB and LAB_SUBNET. A lab that was already running is left running, with its initial data."""
     lab = Lab.from_environment()
     was_up = lab.is_healthy()
     try:
@@ -47,13 +47,13 @@ def lab() -> Iterator[Lab]:
 
 @pytest.fixture(scope="session")
 def backup(lab: Lab, tmp_path_factory: pytest.TempPathFactory) -> Backup:
-    """A backup of the small data; most cases begin with it."""
+    """A backup of the small data set, which most tests start from."""
     lab.seed(small_snapshot())
     return back_up(lab, tmp_path_factory.mktemp("backup") / "backup.db")
 
 
-def renew(lab: Lab) -> None:
-    """Reset the lab to the small data, after a module that has made another cluster of it."""
+def rebuild_lab(lab: Lab) -> None:
+    """Rebuild the lab with the small data set, after a module has converted it to another distribution."""
     lab.down()
     lab.up()
     lab.seed(small_snapshot())
@@ -61,7 +61,7 @@ def renew(lab: Lab) -> None:
 
 @pytest.fixture
 def fresh(lab: Lab, backup: Backup) -> Lab:
-    """The lab, reset to the small data."""
+    """The lab, reset to the small data set."""
     lab.reset()
     return lab
 
@@ -79,7 +79,7 @@ def other_laptop(lab: Lab, tmp_path: Path) -> Laptop:
 
 @pytest.fixture
 def inventory(lab: Lab, tmp_path: Path) -> Callable[[Change], Path]:
-    """Make a copy of the lab's inventory with a change."""
+    """A factory for modified copies of the lab's inventory."""
 
     def make(change: Change) -> Path:
         document = yaml.safe_load(lab.inventory.read_text())
@@ -98,21 +98,21 @@ def inventory(lab: Lab, tmp_path: Path) -> Callable[[Change], Path]:
 def scene(
     fresh: Lab, laptop: Laptop, other_laptop: Laptop, backup: Backup, inventory: Callable[[Change], Path]
 ) -> Scene:
-    """A cluster that has written more since its backup. Its workers are not restarted, because that takes long."""
+    """A cluster with writes after its backup. Worker restarts are turned off, because they are slow."""
     quick = inventory(lambda document: document.update(policies={"volumes": "none", "workers": {"restart": "none"}}))
-    scene = Scene(fresh, laptop, other_laptop, backup, quick, truth.holds(fresh, KNOWN))
-    scene.moves_on()
+    scene = Scene(fresh, laptop, other_laptop, backup, quick, truth.value_digests(fresh, KNOWN))
+    scene.write_after_backup()
     return scene
 
 
 @pytest.fixture
 def pausing(inventory: Callable[[Change], Path]) -> Path:
-    """An inventory with which a run waits for the persistent volumes."""
+    """An inventory that makes a run pause for the persistent volumes."""
     return inventory(lambda document: document.update(policies={"volumes": "pause", "workers": {"restart": "none"}}))
 
 
 @pytest.fixture
 def thorough(inventory: Callable[[Change], Path]) -> Path:
-    """An inventory with which every phase has something to do."""
+    """An inventory that gives every phase some work."""
     workers = {"batch": 2, "restart": "services"}
     return inventory(lambda document: document.update(policies={"volumes": "pause", "workers": workers}))

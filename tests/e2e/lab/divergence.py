@@ -1,4 +1,4 @@
-"""Make one member differ from the rest."""
+"""Make one member's data differ from the other members' data."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -12,7 +12,7 @@ DATABASE = f"{DATA}/member/snap/db"
 
 @contextmanager
 def stopped(lab: Lab, host: str) -> Iterator[None]:
-    """Stop Kublr's services and all containers on that host."""
+    """Keep Kublr's services and all containers on the host stopped for the duration of the block."""
     lab.exec(host, ["systemctl", "stop", "kublr", "kublr-kubelet", "docker.socket", "docker"])
     try:
         wait(lambda: lab.succeeds(host, ["flock", "-n", DATABASE, "true"]), "the end of its etcd")
@@ -23,6 +23,6 @@ def stopped(lab: Lab, host: str) -> Iterator[None]:
 
 
 def change_value(lab: Lab, host: str, value: str) -> None:
-    """Turn a value into capitals in that member's database. A running etcd would move its pages meanwhile."""
+    """Uppercase a value in the member's database file. etcd is stopped first, or it would move pages meanwhile."""
     with stopped(lab, host):
         lab.exec(host, ["sed", "-i", f"s/{value}/{value.upper()}/", DATABASE])

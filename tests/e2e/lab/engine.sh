@@ -1,6 +1,6 @@
 #!/bin/sh
-# Makes sure that a Docker engine with compose answers here: installs Debian's packages and starts the engine where
-# they are missing. Does nothing where an engine answers already. Needs root on Debian for the rest.
+# Ensures that a Docker engine with Compose is running. If not, installs Debian's packages and starts the engine,
+# which needs root on Debian. Does nothing if an engine already responds.
 set -eu
 LOG=/var/log/dockerd-lab.log
 WAIT_S=60
@@ -34,7 +34,7 @@ remove_stale_pidfiles() {
     for file in /var/run/docker.pid /var/run/docker/containerd/containerd.pid; do
         [ -f "$file" ] || continue
         pid=$(cat "$file")
-        # A zombie has no program any more.
+        # A zombie process has no executable.
         readlink "/proc/$pid/exe" | grep -qE 'dockerd|containerd' || rm -f "$file"
     done
 }

@@ -3,10 +3,10 @@
 PHASES = (
     "claim", "safeguard", "stage", "resolve", "stop", "keep", "commit", "volumes", "start", "api", "workers", "release",
 )  # fmt: skip
-GAPS = ("stop", "keep", "commit", "start")
-BETWEEN = {"stop": "keep", "keep": "commit", "commit": "start"}
+REBOOT_PHASES = ("stop", "keep", "commit", "start")
+NEXT_PHASE = {"stop": "keep", "keep": "commit", "commit": "start"}
 HUNG = {"etcd": ("etcd",), "Docker": ("dockerd",), "etcd and both runtimes": ("etcd", "dockerd", "containerd")}
-TAKEN_BACK = {
+UNDO_STEPS = {
     "abort": ("commit.putback", "start.services"),
     "rollback": ("down.unit.docker", "commit.swap", "start.services"),
 }

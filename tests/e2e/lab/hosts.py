@@ -1,4 +1,4 @@
-"""The lab's hosts, and the files that each of them gets before its first start."""
+"""The lab's hosts, and the files that are copied to each host before its first start."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ _LOGINS = {"root": ("root", 0), "ops": ("home/ops", 1000), "admin": ("home/admin
 
 @dataclass(frozen=True, slots=True)
 class Host:
-    """A machine of the lab. A master has an etcd member; its number differs from the host's number on purpose."""
+    """A lab machine. A master has an etcd member, whose number deliberately differs from the host's number."""
 
     name: str
     number: int
@@ -39,9 +39,9 @@ INITIAL_CLUSTER = ",".join(sorted(f"{host.member}={host.peer_url}" for host in M
 
 @dataclass(slots=True)
 class Keys:
-    """All secrets of one lab. Each start of the lab makes new ones."""
+    """All secrets of one lab. They are generated anew each time the lab is created."""
 
-    authority: Authority = field(default_factory=lambda: Authority("lab"))
+    ca: Authority = field(default_factory=lambda: Authority("lab"))
     login: asyncssh.SSHKey = field(default_factory=lambda: asyncssh.generate_private_key("ssh-ed25519"))
     host_keys: dict[str, asyncssh.SSHKey] = field(
         default_factory=lambda: {host.name: asyncssh.generate_private_key("ssh-ed25519") for host in HOSTS}
@@ -50,7 +50,7 @@ class Keys:
 
     def write(self, folder: Path, addresses: dict[str, str]) -> None:
         """Write the files that the laptop needs: login key, known hosts, sudo password, and certificates for etcd."""
-        client = self.authority.issue("laptop")
+        client = self.ca.issue("laptop")
         known_hosts = "".join(
             f"{addresses[name]} {key.export_public_key().decode()}" for name, key in self.host_keys.items()
         )
@@ -58,7 +58,7 @@ class Keys:
             ("id_ed25519", self.login.export_private_key()),
             ("known_hosts", known_hosts.encode()),
             ("sudo-password", self.sudo_password.encode() + b"\n"),
-            ("ca.crt", self.authority.certificate),
+            ("ca.crt", self.ca.certificate),
             ("client.crt", client.certificate),
             ("client.key", client.key),
         ):
@@ -68,7 +68,7 @@ class Keys:
 
 
 class Archive:
-    """A tar in memory; its entries have an owner and a mode."""
+    """An in-memory tar archive whose entries have an owner and a mode."""
 
     def __init__(self) -> None:
         self._buffer = io.BytesIO()
@@ -90,7 +90,7 @@ class Archive:
 
 
 def archive(host: Host, keys: Keys, addresses: dict[str, str]) -> bytes:
-    """Make a tar of the host's files, to unpack in the host's root."""
+    """Return a tar archive of the host's files, to be extracted in the host's root directory."""
     tar = Archive()
     login_files(tar, host.name, keys)
     tar.folder("etc/kublr", 0o755)
@@ -98,14 +98,14 @@ def archive(host: Host, keys: Keys, addresses: dict[str, str]) -> bytes:
     tar.folder("etc/kubernetes", 0o755)
     tar.folder("etc/kubernetes/manifests", 0o700)
     tar.folder("etc/kubernetes/pki", 0o755)
-    tar.file("etc/kubernetes/pki/ca.crt", keys.authority.certificate)
+    tar.file("etc/kubernetes/pki/ca.crt", keys.ca.certificate)
     if host.member:
-        _master_files(tar, host, keys.authority, addresses)
+        _master_files(tar, host, keys.ca, addresses)
     return tar.finish()
 
 
 def login_files(tar: Archive, host: str, keys: Keys) -> None:
-    """Add the host's own key, and the laptop's key for each login."""
+    """Add the SSH host key, and authorize the laptop's key for each user."""
     key = keys.host_keys[host]
     tar.file("etc/ssh/ssh_host_ed25519_key", key.export_private_key(), 0o600)
     tar.file("etc/ssh/ssh_host_ed25519_key.pub", key.export_public_key())
@@ -115,21 +115,21 @@ def login_files(tar: Archive, host: str, keys: Keys) -> None:
 
 
 def standin_conf(addresses: dict[str, str]) -> str:
-    """Make the configuration of the stand-ins: their switches, each at its first value, and the API servers."""
+    """Return the stand-ins' configuration, which lists the API servers and leaves every switch at its default."""
     servers = " ".join(f"{addresses[master.name]}:6443" for master in MASTERS)
     return f'apiservers="{servers}"\n'
 
 
-def _master_files(tar: Archive, host: Host, authority: Authority, addresses: dict[str, str]) -> None:
+def _master_files(tar: Archive, host: Host, ca: Authority, addresses: dict[str, str]) -> None:
     member = f"{host.member}.kublr.local"
     names = (member, host.name, "localhost", "127.0.0.1", addresses[host.name])
     pki = "etc/kubernetes/pki"
-    tar.file(f"{pki}/etcd/ca.crt", authority.certificate)
+    tar.file(f"{pki}/etcd/ca.crt", ca.certificate)
     for path, pair in (
-        (f"{pki}/apiserver", authority.issue("kubernetes", *names)),
-        (f"{pki}/etcd/server", authority.issue(member, *names)),
-        (f"{pki}/etcd/peer", authority.issue(member, *names)),
-        (f"{pki}/etcd/client", authority.issue("kube-apiserver")),
+        (f"{pki}/apiserver", ca.issue("kubernetes", *names)),
+        (f"{pki}/etcd/server", ca.issue(member, *names)),
+        (f"{pki}/etcd/peer", ca.issue(member, *names)),
+        (f"{pki}/etcd/client", ca.issue("kube-apiserver")),
     ):
         tar.file(f"{path}.crt", pair.certificate)
         tar.file(f"{path}.key", pair.key, 0o600)

@@ -1,14 +1,14 @@
-# The Docker lab, for play and for the tests. LAB and LAB_SUBNET name another one beside the default.
+# The Docker lab, for tests and for trying things out. Set LAB and LAB_SUBNET to run a second lab next to the default.
 .PHONY: lab-up lab-down lab-reset
 lab-up lab-down lab-reset: $(VENV_READY)
 	@.venv/bin/python -m tests.e2e.lab $(@:lab-%=%)
 
-# The covering cases, on a lab that is brought up for them; one that was up before stays up.
+# The core tests. Starts a lab and removes it afterwards, unless it was already running.
 .PHONY: lab-test
 lab-test: $(VENV_READY)
 	$(PYTEST) -m 'not faults and not paths' --durations=0 --durations-min=5 tests/e2e/lab
 
-# Faults and what leads back from them: long cases, each on a fresh lab.
+# Faults and the recovery from them. These tests are slow, and each runs on a freshly reset lab.
 .PHONY: test-faults test-paths
 test-faults: $(VENV_READY)
 	$(PYTEST) -m faults tests/e2e/lab

@@ -1,7 +1,7 @@
-"""The lab as the tests use it: start and stop it, look into it, break it, reset it.
+"""Start, stop, inspect, break and reset the Docker lab.
 
-Nothing here uses the product. Commands run on the hosts through `docker exec`, and etcd is read with its own etcdctl,
-so a test sees the truth, not only the product's own report.
+Nothing here uses the product. Commands run on the hosts through `docker exec`, and etcd is read with etcdctl, so a
+test sees the actual state and does not depend on the product's own report.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ LAB_FILES = REPOSITORY / "tests/e2e/lab"
 SEED = "/var/lib/lab-seed"
 POD_IMAGES = ("etcd:3.5.1", "kube-apiserver:standin")
 
-# Stops and removes what a case may have left on a host; reads the switches from standard input.
+# Stops and removes what a test may have left on a host. Reads the stand-ins' switches from standard input.
 _CLEAR = f"""set -eu
 rm -rf /var/lib/orchestrator /etc/systemd/system/*.d /root/.ssh/*.kr-* /home/*/.ssh/*.kr-*
 systemctl daemon-reload
@@ -49,19 +49,19 @@ cat >{SWITCHES}
 """
 READ_S = 60
 """How long a member may take to read hundreds of megabytes, while other tests run."""
-_REMEMBER = f"mkdir -p {SEED}/etc && cp -a /etc/hosts /etc/kubernetes /etc/kublr {SEED}/etc"
+_SAVE_CONFIG = f"mkdir -p {SEED}/etc && cp -a /etc/hosts /etc/kubernetes /etc/kublr {SEED}/etc"
 _RESEED = f"""set -eu
 find /mnt/master-pd -mindepth 1 -maxdepth 1 -exec rm -rf {{}} +
 mkdir -m 0700 {DATA}
 cp -a {SEED}/member {DATA}/member
 """
-# etcd may end by itself between the two commands of Docker.
+# etcd may exit on its own between the two Docker commands.
 _DESTROY = f"rm -rf {DATA}/member && {{ docker ps -q --filter name=k8s_etcd_ | xargs -r docker kill || true; }}"
 
 
 @dataclass(frozen=True, slots=True)
 class HashKV:
-    """A member's answer to HashKV on its peer port."""
+    """A member's response to a HashKV request on its peer port."""
 
     revision: int
     compact_revision: int
@@ -71,25 +71,25 @@ class HashKV:
 
 @dataclass(frozen=True, slots=True)
 class Lab:
-    """One lab. `name` is the compose project, `subnet` the first three numbers of its addresses."""
+    """One lab. `name` is the Compose project, and `subnet` is the first three octets of its addresses."""
 
     name: str = "lab"
     subnet: str = "172.30.77"
 
     @classmethod
     def from_environment(cls) -> Lab:
-        """Return the lab that LAB and LAB_SUBNET name, as compose uses them."""
+        """Return the lab selected by LAB and LAB_SUBNET, the variables that Compose also reads."""
         return cls(os.environ.get("LAB", DEFAULT.name), os.environ.get("LAB_SUBNET", DEFAULT.subnet))
 
     @property
     def folder(self) -> Path:
-        """The folder of keys, known hosts, certificates and snapshots; only its owner can read it."""
+        """The directory for keys, known hosts, certificates and snapshots. Only its owner can read it."""
         base = REPOSITORY / ".lab"
         return base if self == DEFAULT else base / self.name
 
     @property
     def inventory(self) -> Path:
-        """The repository's inventory; for another lab a copy with that lab's addresses and keys."""
+        """The repository's inventory for the default lab, or a copy with this lab's addresses and keys."""
         return INVENTORY if self == DEFAULT else self.folder / "inventory.yml"
 
     @property
@@ -118,31 +118,31 @@ class Lab:
         for host in HOSTS:
             run(["docker", "cp", "-", f"{self.container(host.name)}:/"], archive(host, keys, self.addresses))
         self._compose("up", "--detach")
-        each(HOSTS, lambda host: self._furnish(host, keys.sudo_password))
+        each(HOSTS, lambda host: self._provision(host, keys.sudo_password))
         self.seed(self.first_snapshot())
-        (self.folder / "recipe").write_text(_recipe())
+        (self.folder / "recipe").write_text(_sources_hash())
 
     def first_snapshot(self) -> Path:
         """Return the snapshot that a newly started lab contains."""
         return make_snapshot(self.folder / "snapshots", keys=2000, value_bytes=1024)
 
     def down(self) -> None:
-        """Remove containers, volumes, network and keys. Snapshots stay: the large ones take long to make."""
+        """Remove containers, volumes, network and keys. Keep the snapshots, because large ones are slow to create."""
         self._compose("down", "--volumes", "--remove-orphans", "--timeout", "1")
         for path in self.folder.glob("*"):
             if path.is_file():
                 path.unlink()
 
     def _is_current(self) -> bool:
-        mark = self.folder / "recipe"
-        return mark.exists() and mark.read_text() == _recipe()
+        marker = self.folder / "recipe"
+        return marker.exists() and marker.read_text() == _sources_hash()
 
-    def _furnish(self, host: Host, sudo_password: str) -> None:
-        """Do what needs a running host: load the images of its pods, and set a password."""
+    def _provision(self, host: Host, sudo_password: str) -> None:
+        """Finish the setup that needs a running host: set the sudo password and load the pod images."""
         wait(lambda: self.succeeds(host.name, ["docker", "info"]), f"Docker on {host.name}")
         self.exec(host.name, ["chpasswd"], stdin=f"admin:{sudo_password}\n".encode())
         if host in MASTERS:
-            self.exec(host.name, ["sh", "-c", _REMEMBER])
+            self.exec(host.name, ["sh", "-c", _SAVE_CONFIG])
             with subprocess.Popen(["docker", "save", *POD_IMAGES], stdout=subprocess.PIPE) as images:
                 load = ["docker", "exec", "-i", self.container(host.name), "docker", "load", "-q"]
                 subprocess.run(load, stdin=images.stdout, check=True, capture_output=True)
@@ -160,11 +160,11 @@ class Lab:
         return run(["docker", "exec", "-i", self.container(host), *argv], stdin)
 
     def succeeds(self, host: str, argv: Iterable[str]) -> bool:
-        done = subprocess.run(["docker", "exec", self.container(host), *argv], capture_output=True, check=False)
-        return done.returncode == 0
+        result = subprocess.run(["docker", "exec", self.container(host), *argv], capture_output=True, check=False)
+        return result.returncode == 0
 
     def switch(self, host: str, key: str, value: str) -> None:
-        """Set a switch of the stand-ins (tests/standins/README.md); the last line for a key counts."""
+        """Set a stand-in switch (see tests/standins/README.md). The last line for a key wins."""
         self.exec(host, ["sh", "-c", f"cat >>{SWITCHES}"], f"{key}={value}\n".encode())
 
     def etcdctl(self, *arguments: str, host: str = MASTERS[0].name, stdin: bytes = b"") -> Any:
@@ -184,36 +184,37 @@ class Lab:
 
     def range(self, prefix: str, host: str = MASTERS[0].name) -> dict[str, bytes]:
         """Return all keys that begin with the prefix, with their values, by a linearizable read."""
-        answer = self.etcdctl("get", "--prefix", prefix, host=host)
+        response = self.etcdctl("get", "--prefix", prefix, host=host)
         return {
             base64.b64decode(pair["key"]).decode(): base64.b64decode(pair.get("value", ""))
-            for pair in answer.get("kvs", ())
+            for pair in response.get("kvs", ())
         }
 
     def walk(self, prefix: str, host: str = MASTERS[0].name) -> Iterator[tuple[str, bytes]]:
         """Like `range`, but page by page, for data that does not fit in memory."""
-        newest, end = "", prefix[:-1] + chr(ord(prefix[-1]) + 1)
+        last_key, end = "", prefix[:-1] + chr(ord(prefix[-1]) + 1)
         while True:
             limits = ("--limit=4000", f"--command-timeout={READ_S}s")
-            page = self.etcdctl("get", newest or prefix, end, *limits, host=host).get("kvs", ())
-            pairs = [(base64.b64decode(it["key"]).decode(), base64.b64decode(it.get("value", ""))) for it in page]
-            further = [pair for pair in pairs if pair[0] != newest]  # a page begins with the last key of the one before
-            if not further:
+            page = self.etcdctl("get", last_key or prefix, end, *limits, host=host).get("kvs", ())
+            pairs = [(base64.b64decode(kv["key"]).decode(), base64.b64decode(kv.get("value", ""))) for kv in page]
+            # A page starts with the last key of the previous page.
+            new_pairs = [pair for pair in pairs if pair[0] != last_key]
+            if not new_pairs:
                 return
-            yield from further
-            newest = further[-1][0]
+            yield from new_pairs
+            last_key = new_pairs[-1][0]
 
     def hashkv(self, host: str, revision: int = 0) -> HashKV:
-        """Return the member's HashKV at a revision (0: its newest), from its peer port, which needs no quorum."""
+        """Return the member's HashKV at a revision (0 for the latest). It uses the peer port, which needs no quorum."""
         request = json.dumps({"revision": revision})
         status, headers, body = self._https(self.addresses[host], 2380, "/members/hashkv", request, READ_S)
         if status != 200:
             raise LabError(f"{host}: HashKV at {revision}: {body}")
-        answer = json.loads(body)
+        response = json.loads(body)
         return HashKV(
-            revision=int(answer["header"]["revision"]),
-            compact_revision=int(answer["compact_revision"]),
-            hash=int(answer["hash"]),
+            revision=int(response["header"]["revision"]),
+            compact_revision=int(response["compact_revision"]),
+            hash=int(response["hash"]),
             cluster_id=headers["X-Etcd-Cluster-Id"],
         )
 
@@ -229,16 +230,16 @@ class Lab:
             return response.status, response.headers, response.read().decode(errors="replace")
 
     def backup(self, host: str, path: Path) -> Path:
-        """Take a snapshot by `kublr etcd backup` on a master, and copy it here."""
-        there = "/root/backup.db"
-        self.exec(host, ["/opt/kublr/bin/kublr", "etcd", "backup", "--file", there])
-        run(["docker", "cp", f"{self.container(host)}:{there}", str(path)])
-        self.exec(host, ["rm", there])
+        """Take a snapshot with `kublr etcd backup` on a master, and copy it to this machine."""
+        remote_path = "/root/backup.db"
+        self.exec(host, ["/opt/kublr/bin/kublr", "etcd", "backup", "--file", remote_path])
+        run(["docker", "cp", f"{self.container(host)}:{remote_path}", str(path)])
+        self.exec(host, ["rm", remote_path])
         path.chmod(0o600)
         return path
 
     def is_healthy(self) -> bool:
-        """Whether every member answers with a leader, every API server is ready, and every host has its Node."""
+        """Return whether every member has a leader, every API server is ready, and every host has its Node."""
         try:
             for master in MASTERS:
                 self.etcdctl("endpoint", "health", host=master.name)
@@ -251,7 +252,7 @@ class Lab:
     # -- break and repair
 
     def damage(self, host: str) -> None:
-        """Destroy the data of a master's etcd while it runs, and stop that etcd."""
+        """Delete a master's etcd data while etcd runs, then kill etcd."""
         self.exec(host, ["sh", "-c", _DESTROY])
 
     def kill(self, host: str) -> None:
@@ -260,11 +261,11 @@ class Lab:
 
     def wake(self, host: str) -> None:
         """Restore a host's power."""
-        self._wake(next(it for it in HOSTS if it.name == host))
+        self._wake(next(candidate for candidate in HOSTS if candidate.name == host))
 
     @contextmanager
     def paused(self, host: str, seconds: float) -> Iterator[None]:
-        """Pause the whole host for that time; it then continues, whatever the result of the test."""
+        """Freeze the whole host for that many seconds. A timer unfreezes it even if the test fails."""
         run(["docker", "pause", self.container(host)])
         timer = threading.Timer(seconds, run, ([["docker", "unpause", self.container(host)]]))
         timer.start()
@@ -279,7 +280,7 @@ class Lab:
         self.wake(host)
 
     def seed(self, snapshot: Path) -> None:
-        """Choose the snapshot that `reset` puts into the cluster, and reset it."""
+        """Make the snapshot the data that `reset` restores, then reset the cluster."""
         each(MASTERS, lambda host: self._restore(host, snapshot))
         self.reset()
 
@@ -297,7 +298,7 @@ class Lab:
         self.exec(host.name, ["rm", f"{SEED}/snapshot.db"])
 
     def reset(self) -> None:
-        """Reset every host: services, switches, files, and the data of the last seed; then wait."""
+        """Reset services, switches, files and data (to the last seed) on every host, and wait for a healthy cluster."""
         conf = standin_conf(self.addresses).encode()
         each(HOSTS, self._wake)
         each(HOSTS, lambda host: self.exec(host.name, ["sh", "-c", _CLEAR], conf))
@@ -316,7 +317,7 @@ class Lab:
 DEFAULT = Lab()
 
 
-def _recipe() -> str:
+def _sources_hash() -> str:
     """Hash all files that the hosts are built from."""
     tests = REPOSITORY / "tests"
     parts = [COMPOSE_FILE, tests / "support/kubernetes_objects.py"]

@@ -1,4 +1,4 @@
-"""An operator's laptop: the installed `orchestrator` as a separate process, with its own home folder."""
+"""An operator's laptop: runs the installed `orchestrator` as a separate process with its own home directory."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ WITHIN_S = 900.0
 
 @dataclass(frozen=True, slots=True)
 class Ended:
-    """How a command ended, and what it printed."""
+    """The exit code and output of a finished command."""
 
     command: str
     code: int
@@ -37,34 +37,34 @@ class Ended:
         return self._only("next: ")
 
     def _only(self, label: str) -> str:
-        found = re.findall(rf"^{label}(.*(?:\n  .*)*)$", self.err, re.MULTILINE)
-        assert len(found) == 1, f"{len(found)} lines begin with {label!r}:\n{self}"
-        return str(found[0])
+        matches = re.findall(rf"^{label}(.*(?:\n  .*)*)$", self.err, re.MULTILINE)
+        assert len(matches) == 1, f"{len(matches)} lines begin with {label!r}:\n{self}"
+        return str(matches[0])
 
 
 @dataclass(slots=True)
 class Process:
-    """A running command. It writes its output to files, so that it cannot wait for a reader."""
+    """A running command. Its output goes to files, so it never blocks on a full pipe."""
 
     command: str
     popen: subprocess.Popen[bytes]
     folder: Path
-    most_anonymous_kib: int = field(default=0)
+    peak_anonymous_kib: int = field(default=0)
 
     @property
     def said(self) -> str:
-        """The progress that it has reported so far."""
+        """The progress output (stderr) so far."""
         return (self.folder / "err").read_text(errors="replace")
 
     def end(self) -> Ended:
-        """Wait for its end, and measure its memory meanwhile."""
+        """Wait for the command to exit, sampling its memory use meanwhile."""
         self._watch(lambda: False, "end")
         return Ended(self.command, self.popen.wait(), (self.folder / "out").read_text(errors="replace"), self.said)
 
     def until(self, words: str) -> None:
-        """Wait until it has printed these words. Fails if it ends before."""
+        """Wait until the command has printed the text. Fail if it exits first."""
         self._watch(lambda: words in self.said, words)
-        assert words in self.said, f"it never said {words!r}:\n{self.end()}"
+        assert words in self.said, f"the command never printed {words!r}:\n{self.end()}"
 
     def kill(self) -> None:
         """Send SIGKILL, as when the laptop's battery dies."""
@@ -81,16 +81,18 @@ class Process:
             time.sleep(0.05)
 
     def _measure(self) -> None:
-        with contextlib.suppress(OSError):  # the process has just ended
+        with contextlib.suppress(OSError):  # the process has just exited
             status = Path(f"/proc/{self.popen.pid}/status").read_text()
-            found = re.search(r"^RssAnon:\s+(\d+) kB$", status, re.MULTILINE)
-            self.most_anonymous_kib = max(self.most_anonymous_kib, int(found[1]) if found else 0)
+            match = re.search(r"^RssAnon:\s+(\d+) kB$", status, re.MULTILINE)
+            self.peak_anonymous_kib = max(self.peak_anonymous_kib, int(match[1]) if match else 0)
 
 
 @dataclass(slots=True)
 class Laptop:
-    """One laptop; its own files are in ``home``. ``sudo_password`` is a file, or None if the laptop has none;
-    ``variables`` are added to its operator's environment."""
+    """One laptop, with its files in ``home``.
+
+    ``sudo_password`` is the password file, or None if there is none. ``variables`` are added to the environment.
+    """
 
     home: Path
     sudo_password: Path | None
@@ -99,7 +101,7 @@ class Laptop:
     _commands: int = 0
 
     def run(self, *arguments: str | Path) -> Ended:
-        """Run a command to its end, without a terminal."""
+        """Run a command to completion, without a terminal."""
         with self.start(*arguments) as process:
             return process.end()
 
@@ -109,10 +111,10 @@ class Laptop:
         self._commands += 1
         folder = self.home / "commands" / str(self._commands)
         folder.mkdir(parents=True)
-        words = [str(argument) for argument in arguments]
+        argv = [str(argument) for argument in arguments]
         with (folder / "out").open("wb") as out, (folder / "err").open("wb") as err:
             popen = subprocess.Popen(
-                [*self.program, *words],
+                [*self.program, *argv],
                 stdin=subprocess.DEVNULL,
                 stdout=out,
                 stderr=err,
@@ -120,15 +122,15 @@ class Laptop:
                 env=self.environment(),
                 start_new_session=True,
             )
-        process = Process(" ".join(words), popen, folder)
+        process = Process(" ".join(argv), popen, folder)
         try:
             yield process
         finally:
             if popen.poll() is None:
                 process.kill()
 
-    def waits_for_holder(self, *arguments: str | Path) -> None:
-        """Check that a command counts down until it may take over a run, and stop it there."""
+    def assert_waits_for_holder(self, *arguments: str | Path) -> None:
+        """Assert that a command starts the countdown for taking over a run, then kill the command."""
         with self.start(*arguments) as process:
             process.until("if it stays silent")
 

@@ -1,4 +1,4 @@
-"""The lab's certificates: one CA, and for each purpose a certificate for both server and client."""
+"""The lab's certificates: one CA, which issues certificates that are valid for both servers and clients."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ class Pair:
 
 
 class Authority:
-    """A CA that exists as long as the lab's folder; its key is never written."""
+    """A CA that signs certificates for one lab. Its key is never written to disk."""
 
     def __init__(self, name: str) -> None:
         self._key = ec.generate_private_key(ec.SECP256R1())

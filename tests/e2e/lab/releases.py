@@ -1,4 +1,4 @@
-"""Run earlier releases against the lab. `python -m tests.e2e.lab.releases COMMIT [NAME]` records a release's files."""
+"""Run older releases against the lab. `python -m tests.e2e.lab.releases COMMIT [NAME]` records a release's files."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ _REMOVE_SCHEDULE = (
 
 
 def with_release(laptop: Laptop, commit: str) -> Laptop:
-    """Return a laptop beside this one that has only the release from that commit."""
+    """Return a separate laptop that runs the release from the given commit."""
     home = laptop.home.with_name(f"laptop-{commit}")
     source = home / "source"
     source.mkdir(parents=True)
@@ -38,7 +38,7 @@ def with_release(laptop: Laptop, commit: str) -> Laptop:
 
 
 def record(lab: Lab, commit: str, target: Path, work: Path) -> None:
-    """Let a release back up, schedule, plan, and die in the outage; copy what it has written to ``target``."""
+    """Run a release's backup, schedule and plan, kill its restore mid-outage, and copy its files to ``target``."""
     shutil.copy(lab.folder / "id_ed25519", work)
     shutil.copy(lab.folder / "known_hosts", work)
     document = yaml.safe_load(lab.inventory.read_text())
@@ -62,7 +62,7 @@ def record(lab: Lab, commit: str, target: Path, work: Path) -> None:
         process.until("commit.schedule acting")
         process.kill()
     run = json.loads((work / "plan.json").read_text())["run"]
-    truth.fall_silent(lab)
+    truth.expire_heartbeat(lab)
 
     files = {
         "inventory.yml": inventory.read_bytes(),

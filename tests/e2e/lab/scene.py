@@ -1,4 +1,4 @@
-"""One fault case: a lab with new data since its backup, two laptops, and how the case may end."""
+"""The setup of a fault test (a lab with writes after its backup, and two laptops) and assertions on its outcome."""
 
 from __future__ import annotations
 
@@ -23,7 +23,10 @@ BALLAST_MIB = 500
 
 @dataclass(slots=True)
 class Scene:
-    """A fault case. ``known``: the keys of the backup; ``before``: all keys before the fault; each with its sha256."""
+    """The state of one fault test.
+
+    ``known`` maps each key in the backup to the sha256 of its value. ``before`` does so for the keys before the fault.
+    """
 
     lab: Lab
     laptop: Laptop
@@ -35,15 +38,15 @@ class Scene:
     hosts_files: dict[str, str] = field(default_factory=dict)
     old_id: str = ""
 
-    def moves_on(self) -> None:
+    def write_after_backup(self) -> None:
         """Write more data to the cluster after its backup."""
         for number in range(20):
             self.lab.put(f"{LATER}object-{number}", "written after the backup")
-        self.before, self.old_id = truth.holds(self.lab, KNOWN), self.lab.hashkv(MASTERS[0].name).cluster_id
+        self.before, self.old_id = truth.value_digests(self.lab, KNOWN), self.lab.hashkv(MASTERS[0].name).cluster_id
         self.hosts_files = truth.hosts_files(self.lab)
 
-    def loads(self, host: str) -> None:
-        """Add a file to that master's data that takes seconds to copy and hash: a fault can then hit an act midway."""
+    def add_ballast(self, host: str) -> None:
+        """Add a large file to the master's data. Copying and hashing it takes seconds, so a fault can hit mid-step."""
         path = f"{DATA}/member/snap/ballast"
         self.lab.exec(host, ["sh", "-c", f"head -c {BALLAST_MIB}M /dev/urandom >{path} && sync {path}"])
 
@@ -52,8 +55,8 @@ class Scene:
         arguments = ("--snapshot", self.backup.path, "--override", "quorum-healthy", "--confirm", "lab")
         return ("restore", "-i", self.inventory, *arguments)
 
-    def starts(self, words: str, *arguments: str | Path) -> contextlib.AbstractContextManager[Process]:
-        """Start a command on the first laptop, and wait until it prints these words."""
+    def start_until(self, words: str, *arguments: str | Path) -> contextlib.AbstractContextManager[Process]:
+        """Start a command on the first laptop, and wait until it prints the text."""
 
         @contextlib.contextmanager
         def started() -> Iterator[Process]:
@@ -63,61 +66,65 @@ class Scene:
 
         return started()
 
-    def dies_at(self, words: str, *arguments: str | Path) -> None:
-        with self.starts(words, *arguments) as process:
+    def crash_at(self, words: str, *arguments: str | Path) -> None:
+        with self.start_until(words, *arguments) as process:
             process.kill()
 
-    def resumes(self, *arguments: str | Path, laptop: Laptop | None = None) -> Ended:
-        """Resume from another laptop, after the first has been silent for long enough."""
-        truth.fall_silent(self.lab)
+    def resume(self, *arguments: str | Path, laptop: Laptop | None = None) -> Ended:
+        """Expire the first laptop's heartbeat, then resume from another laptop."""
+        truth.expire_heartbeat(self.lab)
         return (laptop or self.other).run("resume", "--confirm", "lab", "-i", self.inventory, *arguments)
 
-    def ends_restored(self, without: tuple[str, ...] = ()) -> None:
-        """Assert that the restore is complete and that `finish` deletes all but evidence."""
+    def assert_restored(self, without: tuple[str, ...] = ()) -> None:
+        """Assert that the restore is complete and that `finish` deletes everything except the evidence."""
         masters = [master for master in MASTERS if master.name not in without]
-        shown = {self.lab.hashkv(master.name, self.backup.revision) for master in masters}
-        assert {answer.hash for answer in shown} == {self.backup.hash}
-        assert len({(answer.compact_revision, answer.cluster_id) for answer in shown}) == 1
-        assert truth.holds(self.lab, KNOWN) == self.known, "what was written after the backup was declared lost"
+        hashes = {self.lab.hashkv(master.name, self.backup.revision) for master in masters}
+        assert {hashkv.hash for hashkv in hashes} == {self.backup.hash}
+        assert len({(hashkv.compact_revision, hashkv.cluster_id) for hashkv in hashes}) == 1
+        assert truth.value_digests(self.lab, KNOWN) == self.known, "the keys are exactly those of the backup"
         assert truth.leftovers(self.lab, without) == []
         if not without:
             assert truth.hosts_files(self.lab) == self.hosts_files
-            self.finishes()
+            self.finish()
 
-    def finishes(self) -> None:
-        """Run `finish`; assert that only evidence and the safety snapshot stay, and nothing else that could start."""
+    def finish(self) -> None:
+        """Run `finish`. Assert that only evidence and the safety snapshot remain, and no other bootable data."""
         first = MASTERS[0].name
-        run = max(it for it in truth.runs(self.lab) if "0" in truth.ends(self.lab, first, it, "claim.take").values())
+        run = max(
+            name
+            for name in truth.runs(self.lab)
+            if "0" in truth.exit_statuses(self.lab, first, name, "claim.take").values()
+        )
         finished = self.other.run("finish", "-i", self.inventory, run, "--confirm", "lab")
         assert finished.code == 0, finished
-        assert truth.remains(self.lab) == []
+        assert truth.remaining_data(self.lab) == []
 
-    def ends_as_before(self) -> None:
+    def assert_as_before(self) -> None:
         """Assert that every member runs on its old data again."""
-        assert truth.holds(self.lab, KNOWN) == self.before
-        (shown,) = truth.hashes(self.lab)
-        assert shown.cluster_id == self.old_id
+        assert truth.value_digests(self.lab, KNOWN) == self.before
+        (hashkv,) = truth.hashes(self.lab)
+        assert hashkv.cluster_id == self.old_id
         assert truth.leftovers(self.lab) == []
         assert truth.hosts_files(self.lab) == self.hosts_files
-        rolled_back = [path for path in truth.remains(self.lab) if ".kr-" in path]
+        rolled_back = [path for path in truth.remaining_data(self.lab) if ".kr-" in path]
         if rolled_back:  # the restored data stays until `finish`
-            self.finishes()
-        assert truth.remains(self.lab) == []
+            self.finish()
+        assert truth.remaining_data(self.lab) == []
 
-    def is_down(self, host: str) -> None:
-        """Assert that nothing that was stopped runs on that master."""
+    def assert_down(self, host: str) -> None:
+        """Assert that all stopped services are still down on the master."""
         booted = ["systemctl", "is-system-running", "--wait"]
         wait(lambda: self.lab.succeeds(host, ["systemctl", "is-active", "--quiet", "sysinit.target"]), f"{host} booted")
         self.lab.succeeds(host, ["timeout", "20", *booted])
         assert set(truth.active(self.lab, host, (*truth.SERVICES, "docker.socket"))) == {"inactive"}, host
         assert not self.lab.succeeds(host, ["sh", "-c", "ps ax | grep -q '[e]tcd --listen'"]), host
 
-    def reboots(self, host: str) -> None:
+    def reboot_and_assert_down(self, host: str) -> None:
         self.lab.reboot(host)
-        self.is_down(host)
+        self.assert_down(host)
 
-    def in_a_while(self, host: str, seconds: float, command: str) -> None:
-        """Make the host repair itself after that time, whatever the result of the test."""
+    def run_later(self, host: str, seconds: float, command: str) -> None:
+        """Run a repair command on the host after a delay, even if the test fails."""
         line = f"setsid sh -c 'sleep {seconds}; {command}' >/dev/null 2>&1 &"
         self.lab.exec(host, ["sh", "-c", line])
 

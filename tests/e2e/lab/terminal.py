@@ -1,4 +1,4 @@
-"""A laptop's terminal: the program runs as if a person watches it, and the window can be closed."""
+"""A pseudo-terminal on a laptop, for testing interactive runs and a window that is closed."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from tests.e2e.lab.laptop import PROGRAM, WITHIN_S, Laptop
 
 @dataclass
 class Terminal:
-    """Run a command of that laptop on its own terminal, until the block ends."""
+    """Runs a command on its own pseudo-terminal until the block ends."""
 
     laptop: Laptop
     words: tuple[str, ...]
@@ -61,7 +61,7 @@ class Terminal:
                 self.seen += data
 
     def until(self, words: str) -> None:
-        """Wait until the screen has shown these words."""
+        """Wait until the text has appeared on the screen."""
         deadline = time.monotonic() + WITHIN_S
         while words.encode() not in self.seen:
             assert self._process.poll() is None, self.seen.decode(errors="replace")
@@ -72,7 +72,7 @@ class Terminal:
         os.write(self._window, keys.encode())
 
     def end(self) -> int:
-        """Wait for the program's end, and for all that it has written; return its exit code."""
+        """Wait until the command has exited and all its output is read. Return its exit code."""
         code = self._process.wait(timeout=WITHIN_S)
         self._reader.join(timeout=WITHIN_S)
         return code
@@ -82,6 +82,6 @@ class Terminal:
         self._process.wait()
 
     def close(self) -> int:
-        """Close the window; return the program's exit code."""
+        """Close the terminal window, and return the command's exit code."""
         os.close(self._window)
         return self._process.wait(timeout=60)

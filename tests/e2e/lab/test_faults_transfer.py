@@ -1,7 +1,7 @@
 """Faults while a snapshot is copied from master to master.
 
-Each case ends with the right file on every master, or with a clear refusal; `leftovers` finds no key, no process and
-no part.
+Each test ends with the right file on every master, or with a clear refusal. No transfer key, process or partial file
+may remain (see `truth.leftovers`).
 """
 
 from __future__ import annotations
@@ -20,9 +20,9 @@ pytestmark = pytest.mark.faults
 
 HEAD, MIDDLE, LAST = (master.name for master in MASTERS)
 KEYS = "/root/.ssh/authorized_keys"
-"""The file of the inventory's login on the middle master."""
-SLOWLY = ("--limit-rate", "400K")
-HELD_UP = """mv /usr/bin/ssh /usr/bin/ssh.real
+"""The authorized keys of the inventory's user on the middle master."""
+RATE_LIMIT = ("--limit-rate", "400K")
+STALL_SSH = """mv /usr/bin/ssh /usr/bin/ssh.real
 cat >/usr/bin/ssh <<'END'
 #!/bin/sh
 [ ! -e /run/second ] || exec sleep 300
@@ -30,10 +30,10 @@ touch /run/second
 exec /usr/bin/ssh.real "$@"
 END
 chmod 755 /usr/bin/ssh"""
-"""A slow OpenSSH, so that a key stays authorized for that time. The first call belongs to the safety snapshot."""
+"""Makes ssh hang, so a transfer key stays authorized. The first call, for the safety snapshot, passes through."""
 
 
-def arriving(scene: Scene, host: str) -> None:
+def wait_for_partial_snapshot(scene: Scene, host: str) -> None:
     """Wait until the host has a megabyte of the snapshot."""
     wait(
         lambda: scene.lab.succeeds(
@@ -44,81 +44,81 @@ def arriving(scene: Scene, host: str) -> None:
 
 
 @contextlib.contextmanager
-def ssh_held_up(scene: Scene, host: str) -> Iterator[None]:
-    scene.lab.exec(host, ["sh", "-c", HELD_UP])
+def stalled_ssh(scene: Scene, host: str) -> Iterator[None]:
+    scene.lab.exec(host, ["sh", "-c", STALL_SSH])
     try:
         yield
     finally:
         scene.lab.exec(host, ["sh", "-c", "[ ! -e /usr/bin/ssh.real ] || mv /usr/bin/ssh.real /usr/bin/ssh"])
 
 
-def test_relay_dies(scene: Scene) -> None:
+def test_transfer_bypasses_dead_relay(scene: Scene) -> None:
     """The master in the middle of the chain loses power while it forwards the snapshot."""
-    with scene.starts(f"{MIDDLE} stage.push acting", *scene.restore, *SLOWLY) as process:
-        arriving(scene, LAST)
+    with scene.start_until(f"{MIDDLE} stage.push acting", *scene.restore, *RATE_LIMIT) as process:
+        wait_for_partial_snapshot(scene, LAST)
         scene.lab.kill(MIDDLE)
         ended = process.end()
     assert ended.code == 10, ended
     assert MIDDLE in ended.error
     for host in (HEAD, LAST):
-        assert f"{host} stage.push done" in ended.err, "the others have it all the same"
+        assert f"{host} stage.push done" in ended.err, "the other masters still receive the snapshot"
     scene.lab.wake(MIDDLE)
-    resumed = scene.resumes()
+    resumed = scene.resume()
     assert resumed.code == 0, resumed
-    scene.ends_restored()
+    scene.assert_restored()
 
 
-def test_key_left(scene: Scene) -> None:
+def test_resume_removes_leftover_transfer_key(scene: Scene) -> None:
     """A master and the laptop lose power while a transfer key is authorized on that master."""
-    with ssh_held_up(scene, HEAD), scene.starts(f"{MIDDLE} stage.push acting", *scene.restore) as process:
-        wait(lambda: scene.lab.succeeds(MIDDLE, ["grep", "-q", "orchestrator", KEYS]), "a key that is let in")
-        scene.lab.kill(MIDDLE)  # first: a host that is up removes the key as soon as the connection ends
+    with stalled_ssh(scene, HEAD), scene.start_until(f"{MIDDLE} stage.push acting", *scene.restore) as process:
+        wait(lambda: scene.lab.succeeds(MIDDLE, ["grep", "-q", "orchestrator", KEYS]), "authorized transfer key")
+        scene.lab.kill(MIDDLE)  # before the laptop: a running host removes the key when the connection closes
         process.kill()
     scene.lab.wake(MIDDLE)
-    left = scene.lab.exec(MIDDLE, ["cat", KEYS])
-    assert 'restrict,expiry-time="' in left and 'command="exec cat >/run/orchestrator-' in left
-    resumed = scene.resumes()
+    authorized_keys = scene.lab.exec(MIDDLE, ["cat", KEYS])
+    assert 'restrict,expiry-time="' in authorized_keys and 'command="exec cat >/run/orchestrator-' in authorized_keys
+    resumed = scene.resume()
     assert resumed.code == 0, resumed
     assert "orchestrator" not in scene.lab.exec(MIDDLE, ["cat", KEYS])
-    scene.ends_restored()
+    scene.assert_restored()
 
 
-def test_byte_flipped(scene: Scene) -> None:
+def test_corruption_during_transfer_is_detected(scene: Scene) -> None:
     """A byte changes on a master's disk while the snapshot arrives there."""
-    with scene.starts(f"{MIDDLE} stage.push acting", *scene.restore, *SLOWLY) as process:
-        arriving(scene, MIDDLE)
+    with scene.start_until(f"{MIDDLE} stage.push acting", *scene.restore, *RATE_LIMIT) as process:
+        wait_for_partial_snapshot(scene, MIDDLE)
         flip = "printf ! | dd of=$part bs=1 seek=40000 conv=notrunc 2>/dev/null"
         scene.lab.exec(MIDDLE, ["sh", "-c", f"for part in {STATE}/*/snapshot.db.part.*; do {flip}; done"])
         ended = process.end()
     assert ended.code == 10, ended
     assert MIDDLE in ended.error and "sha256" in ended.error
-    resumed = scene.resumes()
+    resumed = scene.resume()
     assert resumed.code == 0, resumed
-    scene.ends_restored()
+    scene.assert_restored()
 
 
-REFUSING = "/etc/ssh/sshd_config.d/no-masters.conf"
+SSHD_DROP_IN = "/etc/ssh/sshd_config.d/no-masters.conf"
 
 
 @contextlib.contextmanager
-def refusing(scene: Scene, host: str) -> Iterator[None]:
+def refusing_other_masters(scene: Scene, host: str) -> Iterator[None]:
     """Make sshd accept keys only from the laptop."""
     rules = f"Match Address *,!{scene.lab.subnet}.1\n    PubkeyAuthentication no\n"
-    scene.lab.exec(host, ["sh", "-c", f"cat >{REFUSING}; systemctl restart ssh"], rules.encode())
+    scene.lab.exec(host, ["sh", "-c", f"cat >{SSHD_DROP_IN}; systemctl restart ssh"], rules.encode())
     try:
         yield
     finally:
-        scene.lab.exec(host, ["sh", "-c", f"rm {REFUSING}; systemctl restart ssh"])
+        scene.lab.exec(host, ["sh", "-c", f"rm {SSHD_DROP_IN}; systemctl restart ssh"])
 
 
-def test_masters_that_cannot_reach_each_other_get_the_file_from_the_laptop(scene: Scene) -> None:
+def test_transfer_falls_back_to_laptop_when_masters_cannot_connect(scene: Scene) -> None:
     saved = scene.laptop.home / "saved.plan"
     _, *arguments, confirm, cluster = scene.restore
     planned = scene.laptop.run("plan", *arguments, "-o", saved)
     assert planned.code == 0, planned
     assert f"this laptop -> {HEAD} -> {MIDDLE} -> {LAST}" in " ".join(planned.out.split())
-    with refusing(scene, MIDDLE), refusing(scene, LAST):
+    with refusing_other_masters(scene, MIDDLE), refusing_other_masters(scene, LAST):
         ended = scene.laptop.run("apply", saved, confirm, cluster)
     assert ended.code == 0, ended
     assert f"cannot send it to {MIDDLE}" in ended.err
-    scene.ends_restored()
+    scene.assert_restored()

@@ -1,4 +1,4 @@
-"""`fleet` on live hosts: from this machine, and by Dask workers."""
+"""`fleet` against live hosts, run locally and on Dask workers."""
 
 from __future__ import annotations
 
@@ -23,14 +23,14 @@ def test_live_cluster_is_checked_and_backed_up(
     fleet.parent.mkdir()
     inventory(lambda _: None).rename(fleet.with_name("lab.yml"))
     fleet.write_text(f"format: 1\nclusters: [{{inventories: [lab.yml], backups: {tmp_path}/backups}}]\n")
-    with ExitStack() as started:
+    with ExitStack() as stack:
         options = ["--json"]
         if by == "Dask":
-            scheduler = started.enter_context(dask_workers(tmp_path, fleet.parent, ("lab",), laptop.environment()))
+            scheduler = stack.enter_context(dask_workers(tmp_path, fleet.parent, ("lab",), laptop.environment()))
             laptop.variables = scheduler.environment
             options += ["--scheduler", scheduler.address]
         for action in ("check", "backup", "verify", "status"):
             ended = laptop.run("fleet", action, fleet, *options)
             assert ended.code == 0, ended
-            assert [it["verdict"] for it in json.loads(ended.out)["clusters"]] == ["good"]
+            assert [cluster["verdict"] for cluster in json.loads(ended.out)["clusters"]] == ["good"]
     assert len(list(tmp_path.glob("backups/*.db"))) == 1

@@ -1,4 +1,4 @@
-"""The first inventory: one master's address is enough."""
+"""`init` writes a complete inventory from the address of one master."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from tests.e2e.lab.laptop import Laptop
 
 
 def test_init_finds_every_host(fresh: Lab, laptop: Laptop) -> None:
-    """`check` takes the new file as it is, and finds nothing wrong."""
+    """`check` accepts the generated inventory unchanged and reports no problem."""
     declared = load_inventory(fresh.inventory)
     (laptop.home / ".ssh").mkdir(parents=True)
     shutil.copy(fresh.folder / "known_hosts", laptop.home / ".ssh")
@@ -20,9 +20,9 @@ def test_init_finds_every_host(fresh: Lab, laptop: Laptop) -> None:
     written = laptop.run("init", f"root@{address}", "--key", fresh.folder / "id_ed25519", "--name", "lab")
 
     assert written.code == 0, written
-    found = load_inventory(laptop.home / "orchestrator.yml")
-    assert (found.cluster, found.distribution) == ("lab", "kublr")
-    assert {(host.name, host.address, host.role) for host in found.hosts} == {
+    generated = load_inventory(laptop.home / "orchestrator.yml")
+    assert (generated.cluster, generated.distribution) == ("lab", "kublr")
+    assert {(host.name, host.address, host.role) for host in generated.hosts} == {
         (host.name, host.address, host.role) for host in declared.hosts
     }
     checked = laptop.run("check")

@@ -1,4 +1,4 @@
-"""A kubeadm cluster: the manifests of static pods move out of kubelet's folder and back, tier by tier."""
+"""Restores on a kubeadm cluster, where static pod manifests are moved out and back, tier by tier."""
 
 from __future__ import annotations
 
@@ -9,9 +9,9 @@ from pathlib import Path
 import pytest
 
 from tests.e2e.lab import truth
-from tests.e2e.lab.conftest import renew
+from tests.e2e.lab.conftest import rebuild_lab
 from tests.e2e.lab.hosts import MASTERS
-from tests.e2e.lab.kubeadm import MANIFESTS, ON_CONTAINERD, PODS, Kubeadm, snapshot_of
+from tests.e2e.lab.kubeadm import MANIFESTS, ON_CONTAINERD, PODS, Kubeadm, initial_snapshot
 from tests.e2e.lab.lab import Lab
 from tests.e2e.lab.laptop import Laptop
 from tests.e2e.lab.truth import STATE
@@ -20,34 +20,34 @@ from tests.support.snapshots import PREFIX
 pytestmark = pytest.mark.paths
 
 LATER = f"{PREFIX}configmaps/namespace-later/"
-KUBLRS = f"{PREFIX}configmaps/namespace-before/kublrs"
+KUBLR_KEY = f"{PREFIX}configmaps/namespace-before/kublrs"
 
 
 @pytest.fixture(scope="module")
-def kublrs(lab: Lab, tmp_path_factory: pytest.TempPathFactory) -> truth.Backup:
-    """A backup of Kublr's lab, before it becomes a kubeadm cluster."""
-    lab.reset()  # the case before may have left a host without power
-    lab.put(KUBLRS, "written while Kublr had it")
+def kublr_backup(lab: Lab, tmp_path_factory: pytest.TempPathFactory) -> truth.Backup:
+    """A backup of the Kublr lab, taken before it is converted to kubeadm."""
+    lab.reset()  # the previous test may have left a host powered off
+    lab.put(KUBLR_KEY, "written while Kublr had it")
     return truth.back_up(lab, tmp_path_factory.mktemp("kublr") / "backup.db")
 
 
 @pytest.fixture(scope="module")
-def turned(lab: Lab, kublrs: truth.Backup, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Kubeadm]:
+def converted(lab: Lab, kublr_backup: truth.Backup, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Kubeadm]:
     cluster = Kubeadm(lab, tmp_path_factory.mktemp("kubeadm") / "inventory.yml")
-    cluster.furnish()
+    cluster.provision()
     yield cluster
-    renew(lab)
+    rebuild_lab(lab)
 
 
 @pytest.fixture
-def cluster(turned: Kubeadm) -> Kubeadm:
-    turned.reset(snapshot_of(turned.lab))
-    return turned
+def cluster(converted: Kubeadm) -> Kubeadm:
+    converted.reset(initial_snapshot(converted.lab))
+    return converted
 
 
 @pytest.fixture
 def backup(cluster: Kubeadm, laptop: Laptop, tmp_path: Path) -> Path:
-    """A backup by the product, from etcd's gateway; afterwards the cluster writes more."""
+    """A backup that the product takes through etcd's gateway. More keys are written afterwards."""
     ended = laptop.run("backup", "-i", cluster.inventory, "--to", tmp_path / "backups", "--json")
     assert ended.code == 0, ended
     for number in range(5):
@@ -60,7 +60,7 @@ def restore(cluster: Kubeadm, backup: Path) -> tuple[str | Path, ...]:
     return ("restore", "-i", cluster.inventory, *arguments)
 
 
-def test_restored_after_the_laptop_died_and_a_master_rebooted(
+def test_resume_after_laptop_crash_and_master_reboot(
     cluster: Kubeadm, laptop: Laptop, other_laptop: Laptop, backup: Path
 ) -> None:
     lab = cluster.lab
@@ -77,7 +77,7 @@ def test_restored_after_the_laptop_died_and_a_master_rebooted(
     lab.reboot(MASTERS[1].name)
     lab.succeeds(MASTERS[1].name, ["systemctl", "is-system-running", "--wait"])
     assert cluster.pods(MASTERS[1]) == set(), "kubelet is held, and starts nothing"
-    truth.fall_silent(lab)
+    truth.expire_heartbeat(lab)
 
     resumed = other_laptop.run("resume", "--confirm", "lab", "-i", cluster.inventory, "--json")
 
@@ -100,17 +100,17 @@ def test_restored_after_the_laptop_died_and_a_master_rebooted(
 
 
 def test_abort_after_manifests_were_moved(cluster: Kubeadm, laptop: Laptop, other_laptop: Laptop, backup: Path) -> None:
-    """The laptop dies again while the manifests move back."""
+    """The laptop crashes a second time while the manifests are moved back."""
     lab = cluster.lab
     before, cluster_id = lab.range(LATER), lab.hashkv(MASTERS[0].name).cluster_id
     with laptop.start(*restore(cluster, backup)) as process:
         process.until("stop.pods done")
         process.kill()
-    truth.fall_silent(lab)
+    truth.expire_heartbeat(lab)
     with other_laptop.start("abort", "-i", cluster.inventory, "--confirm", "lab") as process:
         process.until("start.admit acting")
         process.kill()
-    truth.fall_silent(lab)
+    truth.expire_heartbeat(lab)
     resumed = laptop.run("resume", "--confirm", "lab", "-i", cluster.inventory)
     assert resumed.code == 0, resumed
     cluster.wait_healthy()
@@ -119,26 +119,29 @@ def test_abort_after_manifests_were_moved(cluster: Kubeadm, laptop: Laptop, othe
         assert cluster.manifests(master) == set(PODS)
 
 
-def test_a_backup_of_kublrs_is_restored_on_kubeadms_masters(
-    cluster: Kubeadm, kublrs: truth.Backup, laptop: Laptop, other_laptop: Laptop
+def test_kublr_backup_is_restored_on_kubeadm_cluster(
+    cluster: Kubeadm, kublr_backup: truth.Backup, laptop: Laptop, other_laptop: Laptop
 ) -> None:
-    """The backup is of another cluster with other member names, so the operator must confirm that, once.
+    """The backup comes from another cluster with different member names, so the operator must override once.
 
-    The laptop dies when that data is in place, and another continues.
+    The laptop crashes when the restored data is in place, and another laptop resumes.
     """
-    refused = laptop.run(*restore(cluster, kublrs.path))
+    refused = laptop.run(*restore(cluster, kublr_backup.path))
     assert (refused.code, refused.error.partition(":")[0]) == (3, "other-cluster"), refused
-    with laptop.start(*restore(cluster, kublrs.path), "--override", "other-cluster") as process:
+    with laptop.start(*restore(cluster, kublr_backup.path), "--override", "other-cluster") as process:
         process.until("commit.place done")
         process.kill()
     for master in MASTERS:
         assert cluster.pods(master) == set(), "nothing starts by itself"
-    truth.fall_silent(cluster.lab)
+    truth.expire_heartbeat(cluster.lab)
     resumed = other_laptop.run("resume", "--confirm", "lab", "-i", cluster.inventory, "--json")
     assert resumed.code == 0, resumed
     result = json.loads(resumed.out)
-    assert (int(result["expected"]["revision"]), int(result["proof"]["hash_kv"])) == (kublrs.revision, kublrs.hash)
-    assert set(cluster.lab.range(KUBLRS)) == {KUBLRS}
+    assert (int(result["expected"]["revision"]), int(result["proof"]["hash_kv"])) == (
+        kublr_backup.revision,
+        kublr_backup.hash,
+    )
+    assert set(cluster.lab.range(KUBLR_KEY)) == {KUBLR_KEY}
 
 
 def test_copy_of_manifest_blocks_the_plan(cluster: Kubeadm, laptop: Laptop, backup: Path) -> None:
@@ -154,9 +157,9 @@ def test_copy_of_manifest_blocks_the_plan(cluster: Kubeadm, laptop: Laptop, back
 def test_member_whose_manifest_lists_only_itself_rejoins(
     cluster: Kubeadm, laptop: Laptop, other_laptop: Laptop
 ) -> None:
-    """The first master: with an empty folder its own manifest would make a new cluster.
+    """With an empty data directory, the first master's own manifest would create a new cluster.
 
-    The laptop dies once the others have removed the member.
+    The laptop crashes after the other masters have removed the member.
     """
     lab, failed = cluster.lab, MASTERS[0]
     cluster_id = lab.hashkv(MASTERS[1].name).cluster_id
@@ -164,10 +167,10 @@ def test_member_whose_manifest_lists_only_itself_rejoins(
     with laptop.start("reinit", failed.name, "-i", cluster.inventory, "--confirm", "lab") as process:
         process.until("commit.members done")
         process.kill()
-    truth.fall_silent(lab)
+    truth.expire_heartbeat(lab)
     unlocked = laptop.run("unlock", "-i", cluster.inventory, "--confirm", "lab")
     assert unlocked.code == 0, unlocked
-    assert cluster.manifests(failed) == set(), "it stays down"
+    assert cluster.manifests(failed) == set(), "the master stays down"
     again = other_laptop.run("reinit", failed.name, "-i", cluster.inventory, "--confirm", "lab", "--json")
     assert again.code == 0, again
     assert json.loads(again.out)["proof"]["cluster_id"] == cluster_id
@@ -178,14 +181,14 @@ def test_member_whose_manifest_lists_only_itself_rejoins(
     assert not [line for line in truth.leftovers(lab) if STATE in line or "systemd" in line]
 
 
-def test_a_member_whose_pod_runs_on_containerd_rejoins(cluster: Kubeadm, laptop: Laptop, other_laptop: Laptop) -> None:
-    """etcd's program is from an image that only containerd has. The laptop dies while the member joins."""
+def test_member_on_containerd_rejoins(cluster: Kubeadm, laptop: Laptop, other_laptop: Laptop) -> None:
+    """The etcd binary comes from an image that only containerd has. The laptop crashes while the member joins."""
     lab, failed = cluster.lab, ON_CONTAINERD
     lab.exec(failed.name, ["sh", "-c", f"rm -rf {cluster.data(failed)}/member; pkill -x etcd"])
     with laptop.start("reinit", failed.name, "-i", cluster.inventory, "--confirm", "lab") as process:
         process.until("commit.join acting")
         process.kill()
-    truth.fall_silent(lab)
+    truth.expire_heartbeat(lab)
     rejoined = other_laptop.run("resume", "--confirm", "lab", "-i", cluster.inventory)
     assert rejoined.code == 0, rejoined
     assert len(truth.hashes(lab)) == 1

@@ -1,4 +1,4 @@
-"""How often the hosts are asked before a run begins: on a slow line the operator waits for each question."""
+"""The number of SSH calls before a run starts. On a slow link, the operator waits for each call."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from tests.e2e.lab.truth import Backup
 MASTERS = 3
 
 
-def test_plan_and_apply_look_once(fresh: Lab, laptop: Laptop, backup: Backup, tmp_path: Path) -> None:
+def test_plan_and_apply_gather_facts_once(fresh: Lab, laptop: Laptop, backup: Backup, tmp_path: Path) -> None:
     log, saved = tmp_path / "calls.jsonl", tmp_path / "restore.plan"
     traced = replace(
         laptop,
@@ -27,7 +27,7 @@ def test_plan_and_apply_look_once(fresh: Lab, laptop: Laptop, backup: Backup, tm
         assert ended.code == code, ended
         return len(log.read_text().splitlines())
 
-    one_look = calls("check") - MASTERS  # it also hashes each member
+    fact_calls = calls("check") - MASTERS  # `check` also hashes each member
     planning = calls("plan", "--snapshot", backup.path, "--override", "quorum-healthy", "-o", saved)
-    assert planning == one_look + MASTERS + 1  # each master's ways to the others, and one page of live keys
-    assert calls("apply", saved, code=NotConfirmedError.exit_code) == one_look
+    assert planning == fact_calls + MASTERS + 1  # each master's links to the others, and one page of live keys
+    assert calls("apply", saved, code=NotConfirmedError.exit_code) == fact_calls

@@ -1,6 +1,6 @@
-"""`check` and `plan` change nothing on any host: a comparison of every file and every process, before and after.
+"""`check` and `plan` change nothing on any host, as a comparison of all files and processes shows.
 
-The cost that the plan shows is also true, key by key.
+The data loss that the plan reports is also verified, key by key.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ PROCESSES_END_WITHIN_S = 5.0
 
 @pytest.fixture
 def quiet(fresh: Lab) -> Lab:
-    """The lab while no stand-in writes to etcd."""
+    """The lab, with all writes to etcd by the stand-ins turned off."""
     each(MASTERS, lambda host: fresh.switch(host.name, "writes", "off"))
     each(HOSTS, lambda host: fresh.switch(host.name, "lease", "off"))
     revision, deadline = -1, time.monotonic() + 30
@@ -41,27 +41,27 @@ def quiet(fresh: Lab) -> Lab:
 def test_plan_writes_nothing(quiet: Lab, laptop: Laptop, backup: Backup) -> None:
     print("not compared:", *traces.EXCEPTIONS, sep="\n  ")
     arguments = ("-i", quiet.inventory, "--snapshot", backup.path, "--override", "quorum-healthy")
-    before, etcd, members = traces.look(quiet), truth.hashes(quiet), quiet.etcdctl("member", "list")["members"]
+    before, etcd, members = traces.record_state(quiet), truth.hashes(quiet), quiet.etcdctl("member", "list")["members"]
 
     checked = laptop.run("check", *arguments)
     planned = laptop.run("plan", *arguments, "-vv", "-o", laptop.home / "saved.plan")
     time.sleep(PROCESSES_END_WITHIN_S)
 
     assert (checked.code, planned.code) == (0, 0), f"{checked}\n{planned}"
-    after = traces.look(quiet)
+    after = traces.record_state(quiet)
     assert before.changed_files(after) == []
     assert before.new_processes(after) == []
     assert truth.hashes(quiet) == etcd, "etcd's revision, hash and cluster id"
     assert quiet.etcdctl("member", "list")["members"] == members
     for host in HOSTS:
         assert not quiet.succeeds(host.name, ["test", "-e", truth.STATE]), host.name
-    the_comparison_sees_what_is_planted(quiet, after)
+    assert_planted_changes_are_detected(quiet, after)
 
 
-def the_comparison_sees_what_is_planted(lab: Lab, before: traces.Traces) -> None:
+def assert_planted_changes_are_detected(lab: Lab, before: traces.Traces) -> None:
     victim = MASTERS[1].name
     planted = lab.exec(victim, ["sh", "-c", "touch /etc/x; sleep 120 >/dev/null 2>&1 & echo $!"])
-    after = traces.look(lab, names=[victim])
+    after = traces.record_state(lab, names=[victim])
     lab.exec(victim, ["sh", "-c", f"rm /etc/x; kill {planted}"])
     assert before.changed_files(after) == [f"{victim}: /etc/x"]
     assert f"{victim}: sleep 120" in before.new_processes(after)
@@ -90,19 +90,19 @@ AFTER = {
 """Keys that the cluster writes after its backup; None deletes a key."""
 
 
-def test_plan_tells_what_the_restore_costs(quiet: Lab, laptop: Laptop, tmp_path: Path) -> None:
+def test_plan_reports_exact_data_loss(quiet: Lab, laptop: Laptop, tmp_path: Path) -> None:
     write(quiet, BEFORE)
     backup = truth.back_up(quiet, tmp_path / "backup.db")
-    then = truth.holds(quiet, PREFIX)
+    then = truth.value_digests(quiet, PREFIX)
     write(quiet, AFTER)
-    now = truth.holds(quiet, PREFIX)
+    now = truth.value_digests(quiet, PREFIX)
 
     arguments = ("-i", quiet.inventory, "--snapshot", backup.path, "--override", "quorum-healthy")
     planned = laptop.run("plan", *arguments, "--diff", "--json")
 
     assert planned.code == 0, planned
     document = json.loads(planned.out)
-    assert told(document["cost"]["resources"]) == {
+    assert reported_objects(document["cost"]["resources"]) == {
         CREATED: {object_of(key) for key in now.keys() - then.keys()},
         CHANGED: {object_of(key) for key in now.keys() & then.keys() if now[key] != then[key]},
         DELETED: {object_of(key) for key in then.keys() - now.keys()},
@@ -113,7 +113,7 @@ def test_plan_tells_what_the_restore_costs(quiet: Lab, laptop: Laptop, tmp_path:
     assert len(now.keys() - then.keys()) == 4
 
 
-def test_another_clusters_backup_is_refused(quiet: Lab, laptop: Laptop, tmp_path: Path) -> None:
+def test_backup_of_another_cluster_is_refused(quiet: Lab, laptop: Laptop, tmp_path: Path) -> None:
     """All clusters of one installer have the same member names; only the UID of kube-system differs."""
     write(quiet, {"namespaces/kube-system": object_bytes("v1", "Namespace", "", "kube-system", "uid-of-another")})
     backup = truth.back_up(quiet, tmp_path / "backup.db")
@@ -142,11 +142,11 @@ def object_of(key: str) -> str:
     return f"{resource.replace('minions', 'nodes')} {name}"
 
 
-def told(resources: list[dict[str, Any]]) -> dict[str, set[str]]:
-    """Return the objects that the plan names; each total is the number of its names."""
-    found: dict[str, set[str]] = {CREATED: set(), CHANGED: set(), DELETED: set()}
+def reported_objects(resources: list[dict[str, Any]]) -> dict[str, set[str]]:
+    """Return the objects that the plan lists, by kind of change. Assert that each total matches its list."""
+    by_change: dict[str, set[str]] = {CREATED: set(), CHANGED: set(), DELETED: set()}
     for row in resources:
-        for change, objects in found.items():
+        for change, objects in by_change.items():
             assert row[change]["total"] == len(row[change]["names"])
             objects |= {f"{row['resource']} {name}" for name in row[change]["names"]}
-    return found
+    return by_change

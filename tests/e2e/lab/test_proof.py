@@ -1,4 +1,4 @@
-"""A healthy cluster proves nothing: the program checks, on each member, what the vendor's agent did."""
+"""A healthy cluster is no proof of a restore, so the product verifies the agent's work on each member."""
 
 from __future__ import annotations
 
@@ -17,34 +17,36 @@ from tests.e2e.lab.truth import Backup
 LATER = "/registry/configmaps/default/later"
 
 
-def test_ignored_restore_is_unproven(fresh: Lab, laptop: Laptop, backup: Backup) -> None:
+def test_ignored_restore_fails_the_proof(fresh: Lab, laptop: Laptop, backup: Backup) -> None:
     """One master starts on its old data, as if there were no restore.db."""
-    sinner = MASTERS[1].name
+    faulty = MASTERS[1].name
     fresh.put(LATER, "written after the backup")
-    fresh.switch(sinner, "restore", "ignored")
+    fresh.switch(faulty, "restore", "ignored")
     arguments = ("-i", fresh.inventory, "--snapshot", backup.path, "--override", "quorum-healthy")
 
     ended = laptop.run("restore", *arguments, "--confirm", "lab")
 
     print(ended.error, ended.next_step, sep="\n")
     assert ended.code == 20, ended
-    assert sinner in ended.error
+    assert faulty in ended.error
     assert "it ignored the restore" in ended.error
     assert ended.next_step.startswith("orchestrator ")
     (run,) = truth.runs(fresh)
     for master in MASTERS:
         assert truth.old_data(fresh, master.name, run), f"the old data of {master.name}"
         assert run in fresh.exec(master.name, ["cat", f"{truth.STATE}/claim"]), "still held by the run"
-    assert truth.active(fresh, sinner) == ["active"] * 3, "the services are left as they are"
+    assert truth.active(fresh, faulty) == ["active"] * 3, "the services are left as they are"
 
-    fresh.switch(sinner, "restore", "ok")  # no pod restarts: the member keeps its old data
+    fresh.switch(faulty, "restore", "ok")  # no pod restarts: the member keeps its old data
     resumed = laptop.run("resume", "-i", fresh.inventory)
     assert resumed.code == 20, resumed
     assert "it ignored the restore" in resumed.error
 
 
 @pytest.mark.paths
-def test_leftover_restore_db(fresh: Lab, laptop: Laptop, backup: Backup, inventory: Callable[..., Path]) -> None:
+def test_leftover_restore_db_is_renamed(
+    fresh: Lab, laptop: Laptop, backup: Backup, inventory: Callable[..., Path]
+) -> None:
     """A leftover restore.db would restore again at each start of the pod, and lose newer writes."""
     each(MASTERS, lambda master: fresh.switch(master.name, "restore_db", "left"))
     without_workers = inventory(lambda document: document["policies"]["workers"].update(restart="none"))
@@ -74,7 +76,7 @@ def test_leftover_restore_db(fresh: Lab, laptop: Laptop, backup: Backup, invento
 
 
 def restart_etcd(lab: Lab, host: str) -> None:
-    """Stop the pod's container; the kubelet makes a new one."""
+    """Stop the etcd container, and wait until kubelet has started a new one."""
     old = lab.exec(host, ["docker", "ps", "-q", "--filter", "name=k8s_etcd_"]).strip()
     lab.exec(host, ["docker", "stop", "-t", "10", old])
     wait(lambda: lab.exec(host, ["docker", "ps", "-q", "--filter", "name=k8s_etcd_"]).strip() not in ("", old), "pod")

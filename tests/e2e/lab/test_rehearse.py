@@ -1,4 +1,4 @@
-"""`rehearse` with the programs of an image."""
+"""`rehearse` with binaries taken from a container image."""
 
 from __future__ import annotations
 
@@ -10,13 +10,13 @@ from tests.e2e.lab.laptop import Laptop
 from tests.e2e.lab.truth import Backup
 
 
-def test_etcd_comes_from_an_image(backup: Backup, laptop: Laptop) -> None:
+def test_rehearse_uses_etcd_from_image(backup: Backup, laptop: Laptop) -> None:
     ended = laptop.run("rehearse", backup.path, "--image", POD_IMAGES[0], "--json")
     assert ended.code == 0, ended
     assert json.loads(ended.out)["revision"] == backup.revision
     assert run(["docker", "ps", "--all", "--quiet", "--filter", f"ancestor={POD_IMAGES[0]}"]) == ""
 
 
-def test_image_without_the_programs_is_named(backup: Backup, laptop: Laptop) -> None:
+def test_image_without_etcd_is_rejected(backup: Backup, laptop: Laptop) -> None:
     ended = laptop.run("rehearse", backup.path, "--image", "lab-node")
     assert (ended.code, "lab-node: /usr/local/bin has none of: etcd" in ended.error) == (64, True), ended

@@ -1,4 +1,4 @@
-"""One member has lost its data: it joins the others again while they serve."""
+"""`reinit`: a member that has lost its data rejoins while the other members keep serving."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ FAILED = MASTERS[1].name
 SINCE = "/registry/configmaps/default/since"
 
 
-def write_when_there_is_a_leader(lab: Lab, key: str) -> None:
+def put_once_leader_exists(lab: Lab, key: str) -> None:
     """Write a key once there is a leader: the damaged member may have been the leader."""
     deadline = time.monotonic() + 60
     while True:
@@ -31,21 +31,21 @@ def write_when_there_is_a_leader(lab: Lab, key: str) -> None:
 
 
 def test_failed_member_rejoins(fresh: Lab, laptop: Laptop) -> None:
-    """The laptop dies while the pod follows the command; another attempt sees that it was done, and proves it."""
+    """The laptop crashes while the pod reinitializes. The next attempt finds the work done and proves it."""
     fresh.damage(FAILED)
-    write_when_there_is_a_leader(fresh, SINCE)
+    put_once_leader_exists(fresh, SINCE)
     arguments = ("-i", fresh.inventory, "--confirm", "lab")
 
     with laptop.start("reinit", FAILED, *arguments) as process:
         process.until("commit.reinit acting")
         process.kill()
-    truth.fall_silent(fresh)
+    truth.expire_heartbeat(fresh)
     resumed = laptop.run("resume", "-i", fresh.inventory, "--json")
 
     assert resumed.code == 0, resumed
     result = json.loads(resumed.out)
-    (answer,) = truth.hashes(fresh)
-    assert result["proof"]["cluster_id"] and int(result["proof"]["revision"]) <= answer.revision
+    (hashkv,) = truth.hashes(fresh)
+    assert result["proof"]["cluster_id"] and int(result["proof"]["revision"]) <= hashkv.revision
     members = {member["name"] for member in fresh.etcdctl("member", "list")["members"]}
     assert members == {master.member for master in MASTERS}
     assert fresh.range(SINCE)
@@ -55,14 +55,14 @@ def test_failed_member_rejoins(fresh: Lab, laptop: Laptop) -> None:
 
 
 @pytest.mark.paths
-def test_kublrs_pod_obeys_though_its_master_reboots(fresh: Lab, laptop: Laptop, other_laptop: Laptop) -> None:
-    """The laptop dies after the command to discard the pod's data, and that master loses power.
+def test_reinit_survives_master_reboot(fresh: Lab, laptop: Laptop, other_laptop: Laptop) -> None:
+    """The laptop crashes after ordering the pod to discard its data, and then that master loses power.
 
-    Another laptop continues, and the other members serve all the time.
+    Another laptop resumes, and the other members keep serving throughout.
     """
     lab, arguments = fresh, (FAILED, "-i", fresh.inventory)
     lab.damage(FAILED)
-    write_when_there_is_a_leader(lab, SINCE)
+    put_once_leader_exists(lab, SINCE)
     others = [master.name for master in MASTERS if master.name != FAILED]
     cluster_id, before = lab.hashkv(others[0]).cluster_id, truth.boots(lab)
     shown = laptop.run("reinit", *arguments, "--dry-run")
@@ -74,13 +74,13 @@ def test_kublrs_pod_obeys_though_its_master_reboots(fresh: Lab, laptop: Laptop, 
         process.kill()
     lab.reboot(FAILED)
     lab.put(SINCE, "written while it is away", others[0])
-    truth.fall_silent(lab)
+    truth.expire_heartbeat(lab)
     resumed = other_laptop.run("resume", "--confirm", "lab", "-i", lab.inventory, "--json")
 
     assert resumed.code == 0, resumed
     assert json.loads(resumed.out)["proof"]["cluster_id"] == cluster_id
-    (answer,) = truth.hashes(lab)
-    assert answer.cluster_id == cluster_id
+    (hashkv,) = truth.hashes(lab)
+    assert hashkv.cluster_id == cluster_id
     assert lab.range(SINCE, FAILED) == {SINCE: b"written while it is away"}
     changed = {host for host, boot in truth.boots(lab).items() if boot != before[host]}
     assert changed == {FAILED}, "the others serve all the while"
@@ -98,7 +98,7 @@ def test_reinit_without_a_quorum_is_refused(fresh: Lab, laptop: Laptop) -> None:
     assert (refused.code, refused.error.partition(":")[0]) == (3, "quorum-missing"), refused
 
 
-def test_check_names_the_member_with_other_data_and_its_advice_repairs_it(fresh, laptop):
+def test_check_reports_diverged_member_and_suggested_command_repairs_it(fresh, laptop):
     fresh.put("/registry/configmaps/default/odd", "the-same-everywhere")
     assert len(truth.hashes(fresh)) == 1  # every member has applied the write
     change_value(fresh, "master-2", "the-same-everywhere")

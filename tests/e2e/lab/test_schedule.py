@@ -1,4 +1,4 @@
-"""Scheduled backups on masters: a timer starts one, and a restore uses it."""
+"""Scheduled backups on the masters: a timer takes one, and a restore uses it."""
 
 from __future__ import annotations
 
@@ -32,14 +32,14 @@ UNITS = (
 def status(lab: Lab, laptop: Laptop) -> list[dict[str, Any]]:
     ended = laptop.run("backup", "status", "-i", lab.inventory, "--json")
     assert ended.code == 0, ended
-    found: list[dict[str, Any]] = json.loads(ended.out)["masters"]
-    return found
+    masters: list[dict[str, Any]] = json.loads(ended.out)["masters"]
+    return masters
 
 
-def test_a_scheduled_backup_fires_and_is_restored(
+def test_scheduled_backup_runs_and_is_restored(
     fresh: Lab, laptop: Laptop, other_laptop: Laptop, backup: Backup
 ) -> None:
-    """The laptop that restores it dies, and another continues."""
+    """The laptop crashes during the restore, and another laptop resumes."""
     lab, arguments = fresh, ("-i", fresh.inventory, "--every", "1m", "--on", "2", "--folder", "/var/backups/lab")
     assert laptop.run("backup", "status", "-i", lab.inventory, "--nagios").code == 3
     for period in ("1m", "15m", "1h", "6h", "24h", "1d"):
@@ -53,7 +53,7 @@ def test_a_scheduled_backup_fires_and_is_restored(
     assert (again.code, "nothing to change" in again.out) == (0, True), again
     assert [lab.succeeds(master.name, ["sh", "-c", UNITS]) for master in MASTERS] == [True, True, False]
     deadline = time.monotonic() + 150
-    while sum(it["good_at_s"] is not None for it in status(lab, laptop)) < 2:
+    while sum(master["good_at_s"] is not None for master in status(lab, laptop)) < 2:
         assert time.monotonic() < deadline, status(lab, laptop)
         time.sleep(5)
     nagios = laptop.run("backup", "status", "-i", lab.inventory, "--nagios")
@@ -65,22 +65,22 @@ def test_a_scheduled_backup_fires_and_is_restored(
     (path,) = lab.exec(MASTERS[0].name, ["sh", "-c", "ls /var/backups/lab/*.db | tail -n 1"]).split()
     lab.put(LATER, "written after the backup")
     source = f"{MASTERS[0].name}:{path}"
-    whole = laptop.run("snapshot", "verify", source, "-i", lab.inventory)
-    assert whole.code == 0, whole
+    verified = laptop.run("snapshot", "verify", source, "-i", lab.inventory)
+    assert verified.code == 0, verified
     facts = read_facts(lab.exec(MASTERS[0].name, ["cat", path.replace(".db", ".json")]).encode())
     assert isinstance(facts, ScheduledFacts)
     assert (facts.cluster, facts.host, facts.member) == ("lab", MASTERS[0].name, MASTERS[0].member)
     assert facts.cluster_id == lab.hashkv(MASTERS[0].name).cluster_id
     assert facts.etcd_version
     planned = laptop.run("plan", "-i", lab.inventory, "--snapshot", source, "--override", "quorum-healthy", "--json")
-    assert not {"other-facts", "changed-since"} & {it["name"] for it in json.loads(planned.out)["plan"]["findings"]}, (
-        planned
-    )
-    over = ("--override", "quorum-healthy", "--confirm", "lab")
-    with other_laptop.start("restore", "-i", lab.inventory, "--snapshot", source, *over) as process:
+    assert not {"other-facts", "changed-since"} & {
+        finding["name"] for finding in json.loads(planned.out)["plan"]["findings"]
+    }, planned
+    options = ("--override", "quorum-healthy", "--confirm", "lab")
+    with other_laptop.start("restore", "-i", lab.inventory, "--snapshot", source, *options) as process:
         process.until("down.unit.docker acting")
         process.kill()
-    truth.fall_silent(lab)
+    truth.expire_heartbeat(lab)
     resumed = laptop.run("resume", "-i", lab.inventory, "--confirm", "lab")
     assert resumed.code == 0, resumed
     assert lab.range(LATER) == {}
@@ -94,7 +94,7 @@ BACKUP, VERIFY = "orchestrator-backup-lab.service", "orchestrator-verify-lab.ser
 
 @contextmanager
 def scheduled(lab: Lab, laptop: Laptop, *options: str) -> Iterator[None]:
-    """Daily backups on the first master: the test starts their units."""
+    """Schedule daily backups on the first master. The test starts their units itself."""
     command = ("backup", "schedule", "-i", lab.inventory, "--confirm", "lab")
     done = laptop.run(*command, "--every", "1d", "--on", "1", "--folder", FOLDER, *options)
     assert done.code == 0, done
@@ -105,7 +105,7 @@ def scheduled(lab: Lab, laptop: Laptop, *options: str) -> Iterator[None]:
         lab.exec(HEAD, ["rm", "-rf", FOLDER])
 
 
-def test_a_master_verifies_its_backup_and_reports_a_damaged_one(fresh: Lab, laptop: Laptop) -> None:
+def test_scheduled_verification_reports_damaged_backup(fresh: Lab, laptop: Laptop) -> None:
     nagios = ("backup", "status", "-i", fresh.inventory, "--nagios")
     with scheduled(fresh, laptop, "--verify", "7d"):
         for unit in (BACKUP, VERIFY):
@@ -118,23 +118,23 @@ def test_a_master_verifies_its_backup_and_reports_a_damaged_one(fresh: Lab, lapt
         assert (warned.code, f"problems on {HEAD}" in warned.out) == (1, True), warned
 
 
-def test_an_encrypted_backup_follows_one_that_lost_power(fresh: Lab, laptop: Laptop, tmp_path: Path) -> None:
-    """The clear text that the power cut has left is gone when the host has started."""
+def test_encrypted_backup_leaves_no_plaintext_after_power_cut(fresh: Lab, laptop: Laptop, tmp_path: Path) -> None:
+    """The plaintext snapshot that a power cut leaves behind is removed when the host boots."""
     key, age = tmp_path / "key.txt", "/usr/local/bin/age"
-    clear = ["find", FOLDER, truth.STATE, "-type", "f", "-size", "+1M", "!", "-name", "*.age"]
+    find_plaintext = ["find", FOLDER, truth.STATE, "-type", "f", "-size", "+1M", "!", "-name", "*.age"]
     run(["age-keygen", "-o", str(key)])
     run(["docker", "cp", str(shutil.which("age")), f"{fresh.container(HEAD)}:{age}.real"])
-    held = f'#!/bin/sh\n[ ! -e /run/hold-age ] || exec sleep 600\nexec {age}.real "$@"\n'
-    fresh.exec(HEAD, ["sh", "-c", f"cat >{age} && chmod 755 {age}"], held.encode())
+    wrapper = f'#!/bin/sh\n[ ! -e /run/hold-age ] || exec sleep 600\nexec {age}.real "$@"\n'
+    fresh.exec(HEAD, ["sh", "-c", f"cat >{age} && chmod 755 {age}"], wrapper.encode())
     with scheduled(fresh, laptop, "--encrypt-to", run(["age-keygen", "-y", str(key)]).strip()):
         fresh.exec(HEAD, ["sh", "-c", f"touch /run/hold-age && systemctl start --no-block {BACKUP}"])
         wait(lambda: fresh.succeeds(HEAD, ["pgrep", "-fx", "sleep 600"]), "the encryption")
-        assert {path.startswith(truth.STATE) for path in fresh.exec(HEAD, clear).split()} == {True}
+        assert {path.startswith(truth.STATE) for path in fresh.exec(HEAD, find_plaintext).split()} == {True}
         fresh.reboot(HEAD)
         fresh.wait_healthy()
-        assert fresh.exec(HEAD, clear) == ""
+        assert fresh.exec(HEAD, find_plaintext) == ""
         fresh.exec(HEAD, ["systemctl", "start", BACKUP])
-        assert fresh.exec(HEAD, clear) == ""
+        assert fresh.exec(HEAD, find_plaintext) == ""
         (path,) = fresh.exec(HEAD, ["find", FOLDER, "-name", "*.age"]).split()
-        whole = laptop.run("snapshot", "verify", f"{HEAD}:{path}", "-i", fresh.inventory, "--identity", key)
-        assert whole.code == 0, whole
+        verified = laptop.run("snapshot", "verify", f"{HEAD}:{path}", "-i", fresh.inventory, "--identity", key)
+        assert verified.code == 0, verified

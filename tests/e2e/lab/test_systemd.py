@@ -12,11 +12,11 @@ import pytest
 
 from tests.e2e.lab import truth
 from tests.e2e.lab.commands import each, run, wait
-from tests.e2e.lab.conftest import renew
+from tests.e2e.lab.conftest import rebuild_lab
 from tests.e2e.lab.hosts import MASTERS, WORKERS
 from tests.e2e.lab.lab import Lab
 from tests.e2e.lab.laptop import Laptop
-from tests.e2e.lab.systemd import BY_FILE, DATA, MEMBER, UNITS, WAL, Systemd, snapshot_of
+from tests.e2e.lab.systemd import CONFIG_FILE_MASTER, DATA, MEMBER, UNITS, WAL, Systemd, initial_snapshot
 from tests.e2e.lab.truth import STATE
 from tests.support.snapshots import PREFIX, tools_of
 
@@ -24,31 +24,31 @@ LATER = f"{PREFIX}configmaps/namespace-later/"
 
 
 @pytest.fixture(scope="module")
-def turned(request: pytest.FixtureRequest, lab: Lab, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Systemd]:
-    lab.reset()  # the case before may have left a host without power
+def converted(request: pytest.FixtureRequest, lab: Lab, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Systemd]:
+    lab.reset()  # the previous test may have left a host powered off
     cluster = Systemd(lab, tmp_path_factory.mktemp("systemd") / "inventory.yml")
-    cluster.furnish()
+    cluster.provision()
     yield cluster
     if request.session.items[-1].path == request.path:
         lab.down()
     else:
-        renew(lab)
+        rebuild_lab(lab)
 
 
 @pytest.fixture
-def cluster(turned: Systemd) -> Systemd:
-    turned.reset(snapshot_of(turned.lab))
-    return turned
+def cluster(converted: Systemd) -> Systemd:
+    converted.reset(initial_snapshot(converted.lab))
+    return converted
 
 
 @pytest.fixture
-def apart(turned: Systemd) -> Systemd:
-    turned.reset(snapshot_of(turned.lab), apart=True)
-    return turned
+def apart(converted: Systemd) -> Systemd:
+    converted.reset(initial_snapshot(converted.lab), apart=True)
+    return converted
 
 
-def moves_on(cluster: Systemd, path: Path) -> Path:
-    """Take a backup; afterwards the cluster writes more."""
+def back_up_then_write(cluster: Systemd, path: Path) -> Path:
+    """Take a backup, then write more keys."""
     backup = cluster.back_up(path / "backup.db")
     for number in range(5):
         cluster.lab.put(f"{LATER}object-{number}", "written after the backup")
@@ -60,19 +60,19 @@ def restore(cluster: Systemd, backup: Path) -> tuple[str | Path, ...]:
     return ("restore", "-i", cluster.inventory, *arguments)
 
 
-def log_is_in_its_mount(cluster: Systemd) -> None:
-    """Assert that the mount is there, etcd writes to it, and the other files next to the log are still there."""
+def assert_wal_on_its_mount(cluster: Systemd) -> None:
+    """Assert that the WAL directory is still mounted, that etcd writes to it, and that its other files remain."""
     lab = cluster.lab
-    assert lab.succeeds(BY_FILE.name, ["mountpoint", "-q", WAL])
-    assert lab.succeeds(BY_FILE.name, ["test", "-d", f"{WAL}/lost+found"])
+    assert lab.succeeds(CONFIG_FILE_MASTER.name, ["mountpoint", "-q", WAL])
+    assert lab.succeeds(CONFIG_FILE_MASTER.name, ["test", "-d", f"{WAL}/lost+found"])
     opened = f"ls -l /proc/$(pidof etcd)/fd | grep -c ' {WAL}/[^/]*[.]wal$'"
-    assert int(lab.exec(BY_FILE.name, ["sh", "-c", opened])) > 0
-    assert not lab.succeeds(BY_FILE.name, ["test", "-e", f"{MEMBER}/wal"])
+    assert int(lab.exec(CONFIG_FILE_MASTER.name, ["sh", "-c", opened])) > 0
+    assert not lab.succeeds(CONFIG_FILE_MASTER.name, ["test", "-e", f"{MEMBER}/wal"])
 
 
-def is_restored(cluster: Systemd, answer: str) -> None:
-    """Assert that every member has the snapshot and nothing newer, and that only the kept data is left of the run."""
-    result, lab = json.loads(answer), cluster.lab
+def assert_restored(cluster: Systemd, output: str) -> None:
+    """Assert that every member has exactly the snapshot's data, and that the run left only the kept old data."""
+    result, lab = json.loads(output), cluster.lab
     assert result["proof"]["cluster_id"] == result["expected"]["cluster_id"]
     assert lab.range(LATER) == {}
     assert len(truth.hashes(lab)) == 1
@@ -82,14 +82,14 @@ def is_restored(cluster: Systemd, answer: str) -> None:
             master.name, ["sh", "-c", f"stat -c %U:%G {DATA}/default/member/* {WAL} {WAL}/*.wal 2>/dev/null || true"]
         )
         assert set(owners.split()) == {"etcd:etcd"}
-    log_is_in_its_mount(cluster)
+    assert_wal_on_its_mount(cluster)
     assert not [line for line in truth.leftovers(lab) if STATE in line or "orchestrator" in line]
 
 
-def test_restored_after_the_laptop_died_and_a_master_rebooted_then_rolled_back(
+def test_resume_after_laptop_crash_and_reboot_then_rollback(
     cluster: Systemd, laptop: Laptop, other_laptop: Laptop, tmp_path: Path
 ) -> None:
-    lab, backup = cluster.lab, moves_on(cluster, tmp_path)
+    lab, backup = cluster.lab, back_up_then_write(cluster, tmp_path)
     before, cluster_id = lab.range(LATER), lab.hashkv(MASTERS[0].name).cluster_id
     shown = laptop.run("plan", *restore(cluster, backup)[1:-2], "--json")
     assert shown.code == 0, shown
@@ -97,14 +97,14 @@ def test_restored_after_the_laptop_died_and_a_master_rebooted_then_rolled_back(
     with laptop.start(*restore(cluster, backup)) as process:
         process.until("keep.aside done")
         process.kill()
-    lab.reboot(BY_FILE.name)
-    lab.succeeds(BY_FILE.name, ["systemctl", "is-system-running", "--wait"])
+    lab.reboot(CONFIG_FILE_MASTER.name)
+    lab.succeeds(CONFIG_FILE_MASTER.name, ["systemctl", "is-system-running", "--wait"])
     for master in MASTERS:
         assert set(cluster.active(master, *UNITS)) == {"inactive"}, "held, through a reboot"
-    truth.fall_silent(lab)
+    truth.expire_heartbeat(lab)
     resumed = other_laptop.run("resume", "--confirm", "lab", "-i", cluster.inventory, "--json")
     assert resumed.code == 0, resumed
-    is_restored(cluster, resumed.out)
+    assert_restored(cluster, resumed.out)
     for master in MASTERS:
         assert set(cluster.active(master, "kube-scheduler", "kube-apiserver")) == {"active"}
     wait(lambda: all(cluster.is_ready(master) for master in MASTERS), "API server that is ready on every master")
@@ -112,7 +112,7 @@ def test_restored_after_the_laptop_died_and_a_master_rebooted_then_rolled_back(
     rolled = laptop.run("rollback", "-i", cluster.inventory, "--confirm", "lab")
     assert rolled.code == 0, rolled
     assert (lab.range(LATER), lab.hashkv(MASTERS[0].name).cluster_id) == (before, cluster_id)
-    log_is_in_its_mount(cluster)
+    assert_wal_on_its_mount(cluster)
     assert all(cluster.active(master, *UNITS) == ["active"] * 3 for master in MASTERS)
     finished = laptop.run("finish", "-i", cluster.inventory, "--confirm", "lab")
     assert finished.code == 0, finished
@@ -121,44 +121,44 @@ def test_restored_after_the_laptop_died_and_a_master_rebooted_then_rolled_back(
 
 
 @pytest.mark.paths
-def test_the_etcd_of_debian_is_restored_by_its_own_tool(
-    turned: Systemd, laptop: Laptop, other_laptop: Laptop, tmp_path: Path
+def test_debian_etcd_is_restored_with_its_own_etcdctl(
+    converted: Systemd, laptop: Laptop, other_laptop: Laptop, tmp_path: Path
 ) -> None:
-    """etcd 3.4.23: its etcdctl restores. During that the laptop dies and a master loses power.
+    """The etcdctl of etcd 3.4.23 does the restore. Meanwhile the laptop crashes and a master loses power.
 
-    Another laptop makes it restore again what is not complete.
+    Another laptop resumes and repeats the incomplete restores.
     """
-    lab, tools = turned.lab, tools_of("3.4.23")
-    turned.reset(snapshot_of(lab), tools)
-    with laptop.start(*restore(turned, moves_on(turned, tmp_path))) as process:
-        process.until(f"{BY_FILE.name} stage.restore acting")
+    lab, tools = converted.lab, tools_of("3.4.23")
+    converted.reset(initial_snapshot(lab), tools)
+    with laptop.start(*restore(converted, back_up_then_write(converted, tmp_path))) as process:
+        process.until(f"{CONFIG_FILE_MASTER.name} stage.restore acting")
         process.kill()
-    lab.reboot(BY_FILE.name)
-    lab.succeeds(BY_FILE.name, ["systemctl", "is-system-running", "--wait"])
+    lab.reboot(CONFIG_FILE_MASTER.name)
+    lab.succeeds(CONFIG_FILE_MASTER.name, ["systemctl", "is-system-running", "--wait"])
     for master in MASTERS:
-        assert set(turned.active(master, *UNITS)) == {"active"}, "nothing was stopped yet"
-    truth.fall_silent(lab)
-    resumed = other_laptop.run("resume", "--confirm", "lab", "-i", turned.inventory, "--json")
+        assert set(converted.active(master, *UNITS)) == {"active"}, "nothing was stopped yet"
+    truth.expire_heartbeat(lab)
+    resumed = other_laptop.run("resume", "--confirm", "lab", "-i", converted.inventory, "--json")
     assert resumed.code == 0, resumed
-    is_restored(turned, resumed.out)
-    finished = laptop.run("finish", "-i", turned.inventory, "--confirm", "lab")
+    assert_restored(converted, resumed.out)
+    finished = laptop.run("finish", "-i", converted.inventory, "--confirm", "lab")
     assert finished.code == 0, finished
 
 
 @pytest.mark.paths
-def test_a_single_member_as_debians_package_leaves_it(turned: Systemd, laptop: Laptop, tmp_path: Path) -> None:
-    """It has no settings but its name and its folder: etcd listens on localhost, without TLS."""
-    lab, name = turned.lab, MASTERS[0].name
-    turned.reset(snapshot_of(lab), tools_of("3.4.23"))
-    turned.leave_alone(MASTERS[0])
+def test_single_member_with_debian_defaults_is_restored(converted: Systemd, laptop: Laptop, tmp_path: Path) -> None:
+    """The member sets only its name and data directory, so etcd listens on localhost without TLS."""
+    lab, name = converted.lab, MASTERS[0].name
+    converted.reset(initial_snapshot(lab), tools_of("3.4.23"))
+    converted.make_standalone(MASTERS[0])
     hosts = lab.exec(name, ["cat", "/etc/hosts"])
     lab.exec(name, ["etcdctl", "put", "key", "in the backup"])
-    taken = laptop.run("backup", "-i", turned.inventory, "--to", tmp_path / "backups")
+    taken = laptop.run("backup", "-i", converted.inventory, "--to", tmp_path / "backups")
     assert taken.code == 0, taken
     lab.exec(name, ["etcdctl", "put", "key", "later"])
     (backup,) = (tmp_path / "backups").rglob("*.db")
 
-    restored = laptop.run(*restore(turned, backup))
+    restored = laptop.run(*restore(converted, backup))
 
     assert restored.code == 0, restored
     assert lab.exec(name, ["etcdctl", "get", "key", "--print-value-only"]).strip() == "in the backup"
@@ -168,36 +168,38 @@ def test_a_single_member_as_debians_package_leaves_it(turned: Systemd, laptop: L
 @pytest.mark.parametrize(("server", "tool"), [("3.6.16", "3.7.3"), ("3.7.3", "3.5.16")])
 @pytest.mark.paths
 def test_etcd_is_restored_by_a_tool_of_another_version(
-    turned: Systemd, laptop: Laptop, tmp_path: Path, server: str, tool: str
+    converted: Systemd, laptop: Laptop, tmp_path: Path, server: str, tool: str
 ) -> None:
     tools = replace(tools_of(server), status=tools_of(tool).status)
-    turned.reset(snapshot_of(turned.lab), tools)
-    restored = laptop.run(*restore(turned, moves_on(turned, tmp_path)), "--json")
+    converted.reset(initial_snapshot(converted.lab), tools)
+    restored = laptop.run(*restore(converted, back_up_then_write(converted, tmp_path)), "--json")
     assert restored.code == 0, restored
     assert json.loads(restored.out)["expected"]["revision"] > 1_000_000_000, "with a revision bump"
-    is_restored(turned, restored.out)
+    assert_restored(converted, restored.out)
 
 
 @pytest.mark.paths
-def test_tool_without_the_bump_on_one_master_is_named(turned: Systemd, laptop: Laptop, tmp_path: Path) -> None:
-    """A dead cluster, too, tells its versions: by the programs on its hosts."""
-    lab, tools = turned.lab, tools_of("3.6.16")
-    turned.reset(snapshot_of(lab), tools)
-    backup, odd = moves_on(turned, tmp_path), MASTERS[2].name
+def test_check_reports_master_whose_tool_cannot_bump_revision(
+    converted: Systemd, laptop: Laptop, tmp_path: Path
+) -> None:
+    """The versions of a stopped cluster are read from the binaries on its hosts."""
+    lab, tools = converted.lab, tools_of("3.6.16")
+    converted.reset(initial_snapshot(lab), tools)
+    backup, outdated = back_up_then_write(converted, tmp_path), MASTERS[2].name
     each(MASTERS, lambda master: lab.exec(master.name, ["systemctl", "stop", "kube-apiserver", "etcd"]))
-    for old, name, found in (("3.5.1", "etcdutl", "no-bump"), ("3.4.23", "etcdctl", "tool")):
-        lab.exec(odd, ["rm", "-f", "/usr/bin/etcdutl"])
-        run(["docker", "cp", str(tools_of(old).status), f"{lab.container(odd)}:/usr/bin/{name}"])
-        checked = laptop.run("check", "-i", turned.inventory, "--snapshot", backup, "--json")
-        findings = {it["name"]: it["host"] for it in json.loads(checked.out)["findings"]}
-        assert findings.get(found) == odd, checked.out
+    for old, name, expected in (("3.5.1", "etcdutl", "no-bump"), ("3.4.23", "etcdctl", "tool")):
+        lab.exec(outdated, ["rm", "-f", "/usr/bin/etcdutl"])
+        run(["docker", "cp", str(tools_of(old).status), f"{lab.container(outdated)}:/usr/bin/{name}"])
+        checked = laptop.run("check", "-i", converted.inventory, "--snapshot", backup, "--json")
+        findings = {finding["name"]: finding["host"] for finding in json.loads(checked.out)["findings"]}
+        assert findings.get(expected) == outdated, checked.out
 
 
 @pytest.mark.paths
-def test_api_servers_on_hosts_of_their_own_are_down_with_the_masters(
+def test_separate_api_servers_are_held_down_with_masters(
     apart: Systemd, laptop: Laptop, other_laptop: Laptop, tmp_path: Path
 ) -> None:
-    lab, backup = apart.lab, moves_on(apart, tmp_path)
+    lab, backup = apart.lab, back_up_then_write(apart, tmp_path)
     cluster_id = lab.hashkv(MASTERS[0].name).cluster_id
     for undone in (True, False):
         with laptop.start(*restore(apart, backup)) as process:
@@ -207,7 +209,7 @@ def test_api_servers_on_hosts_of_their_own_are_down_with_the_masters(
         lab.succeeds(WORKERS[0].name, ["systemctl", "is-system-running", "--wait"])
         for host in WORKERS:
             assert set(apart.active(host, "kube-scheduler", "kube-apiserver")) == {"inactive"}, "held with the masters"
-        truth.fall_silent(lab)
+        truth.expire_heartbeat(lab)
         if undone:
             aborted = other_laptop.run("abort", "-i", apart.inventory, "--confirm", "lab")
             assert aborted.code == 0, aborted
@@ -215,25 +217,25 @@ def test_api_servers_on_hosts_of_their_own_are_down_with_the_masters(
         else:
             resumed = other_laptop.run("resume", "--confirm", "lab", "-i", apart.inventory, "--json")
             assert resumed.code == 0, resumed
-            is_restored(apart, resumed.out)
+            assert_restored(apart, resumed.out)
         for host in WORKERS:
             assert apart.active(host, "kube-scheduler", "kube-apiserver") == ["active"] * 2
             assert apart.is_ready(host)
 
 
 @pytest.mark.paths
-def test_two_of_three_are_lost_without_a_backup(
+def test_salvage_restore_and_join_after_losing_two_masters(
     cluster: Systemd, laptop: Laptop, other_laptop: Laptop, tmp_path: Path
 ) -> None:
-    """The last one gives its data and is restored alone. Both others come back on their old disks and join again."""
-    lab, (left, *lost), key = cluster.lab, MASTERS, f"{LATER}last"
+    """The survivor's data is salvaged and restored on it alone. The others return on their old disks and rejoin."""
+    lab, (survivor, *lost), key = cluster.lab, MASTERS, f"{LATER}last"
     lab.put(key, "written last")
     each(lost, lambda master: lab.kill(master.name))
     salvaged = tmp_path / "salvaged.db"
-    made = laptop.run("salvage", "-i", cluster.inventory, "--to", salvaged)
-    assert made.code == 0, made
-    gone = [word for master in lost for word in ("--without", master.name, "--destroyed", master.name)]
-    restored = laptop.run(*restore(cluster, salvaged), *gone, "--json")
+    ended = laptop.run("salvage", "-i", cluster.inventory, "--to", salvaged)
+    assert ended.code == 0, ended
+    without_lost = [word for master in lost for word in ("--without", master.name, "--destroyed", master.name)]
+    restored = laptop.run(*restore(cluster, salvaged), *without_lost, "--json")
     assert restored.code == 0, restored
     assert lab.range(key) == {key: b"written last"}
 
@@ -241,14 +243,14 @@ def test_two_of_three_are_lost_without_a_backup(
     for number, master in enumerate(lost, start=1):
         lab.wake(master.name)
         wait(partial(lab.succeeds, master.name, refused), f"{master.name} refused")
-        assert len(lab.etcdctl("member", "list", host=left.name)["members"]) == number
+        assert len(lab.etcdctl("member", "list", host=survivor.name)["members"]) == number
         with laptop.start("join", master.name, "-i", cluster.inventory, "--confirm", "lab") as process:
             process.until("commit.join acting")
             process.kill()
-        truth.fall_silent(lab)
+        truth.expire_heartbeat(lab)
         joined = other_laptop.run("resume", "--confirm", "lab", "-i", cluster.inventory)
         assert joined.code == 0, joined
-    members = lab.etcdctl("member", "list", host=left.name)["members"]
+    members = lab.etcdctl("member", "list", host=survivor.name)["members"]
     assert [member.get("isLearner", False) for member in members] == [False] * 3
     assert len(truth.hashes(lab)) == 1
     assert lab.range(key, lost[1].name) == {key: b"written last"}
@@ -256,8 +258,8 @@ def test_two_of_three_are_lost_without_a_backup(
 
 @pytest.mark.paths
 def test_member_with_initial_cluster_state_new_rejoins(cluster: Systemd, laptop: Laptop, other_laptop: Laptop) -> None:
-    """Its log has a separate folder. The join is interrupted: the laptop dies, and the master reboots."""
-    lab, failed = cluster.lab, BY_FILE
+    """The member has a separate WAL directory. The laptop crashes during the join, and the master reboots."""
+    lab, failed = cluster.lab, CONFIG_FILE_MASTER
     lab.exec(failed.name, ["sh", "-c", f"systemctl stop kube-apiserver etcd; rm {WAL}/*.wal {MEMBER}/snap/db"])
     before = lab.etcdctl("member", "list")["members"]
     lab.put(f"{LATER}since", "written without it")
@@ -267,7 +269,7 @@ def test_member_with_initial_cluster_state_new_rejoins(cluster: Systemd, laptop:
     lab.reboot(failed.name)
     lab.succeeds(failed.name, ["systemctl", "is-system-running", "--wait"])
     assert set(cluster.active(failed, *UNITS)) == {"inactive"}, "held, through a reboot"
-    truth.fall_silent(lab)
+    truth.expire_heartbeat(lab)
 
     resumed = other_laptop.run("resume", "--confirm", "lab", "-i", cluster.inventory, "--json")
 
@@ -278,10 +280,10 @@ def test_member_with_initial_cluster_state_new_rejoins(cluster: Systemd, laptop:
     assert {name for name in ids[0] if ids[0][name] != ids[1][name]} == {failed.name}
     assert all(cluster.active(master, *UNITS) == ["active"] * 3 for master in MASTERS)
     assert cluster.is_ready(failed)
-    etcds = f"find {MEMBER} {WAL} ! -name lost+found ! -path '{WAL}/.kr-*' -exec stat -c %U:%G {{}} +"
-    owners = lab.exec(failed.name, ["sh", "-c", etcds])
+    list_owners = f"find {MEMBER} {WAL} ! -name lost+found ! -path '{WAL}/.kr-*' -exec stat -c %U:%G {{}} +"
+    owners = lab.exec(failed.name, ["sh", "-c", list_owners])
     assert set(owners.split()) == {"etcd:etcd"}
-    log_is_in_its_mount(cluster)
+    assert_wal_on_its_mount(cluster)
     lab.exec(failed.name, ["systemctl", "restart", "etcd"])  # with its own configuration, as usual
     assert len(truth.hashes(lab)) == 1
     finished = laptop.run("finish", "-i", cluster.inventory, "--confirm", "lab")
@@ -290,16 +292,16 @@ def test_member_with_initial_cluster_state_new_rejoins(cluster: Systemd, laptop:
 
 
 @pytest.mark.paths
-def test_an_unlocked_reinit_leaves_no_log_of_its_own(cluster: Systemd, laptop: Laptop, other_laptop: Laptop) -> None:
-    """The laptop dies while the member joins, and the master reboots. The old data stays; another run continues."""
-    lab, failed = cluster.lab, BY_FILE
+def test_unlock_of_reinit_removes_staged_wal(cluster: Systemd, laptop: Laptop, other_laptop: Laptop) -> None:
+    """The laptop crashes while the member joins, and the master reboots. The old data stays, and a new run succeeds."""
+    lab, failed = cluster.lab, CONFIG_FILE_MASTER
     lab.exec(failed.name, ["sh", "-c", f"systemctl stop kube-apiserver etcd; rm {WAL}/*.wal {MEMBER}/snap/db"])
     with laptop.start("reinit", failed.name, "-i", cluster.inventory, "--confirm", "lab") as process:
         process.until("commit.join acting")
         process.kill()
     lab.reboot(failed.name)
     lab.succeeds(failed.name, ["systemctl", "is-system-running", "--wait"])
-    truth.fall_silent(lab)
+    truth.expire_heartbeat(lab)
     run = truth.runs(lab, failed.name)[-1]
     staged = f"{WAL}/.kr-{run}.staged"  # whether the join had reached this point or not
     lab.exec(failed.name, ["sh", "-c", f"mkdir -p {staged} && head -c 64000000 /dev/zero >{staged}/0.wal"])
@@ -314,8 +316,8 @@ def test_an_unlocked_reinit_leaves_no_log_of_its_own(cluster: Systemd, laptop: L
     assert unlocked.code == 0, unlocked
     assert not lab.succeeds(failed.name, ["test", "-e", staged])
     assert lab.exec(failed.name, aside) == old
-    assert set(cluster.active(failed, *UNITS)) == {"inactive"}, "it stays down"
+    assert set(cluster.active(failed, *UNITS)) == {"inactive"}, "the master stays down"
     rejoined = other_laptop.run("reinit", failed.name, "-i", cluster.inventory, "--confirm", "lab", "--json")
     assert rejoined.code == 0, rejoined
     assert len(truth.hashes(lab)) == 1
-    log_is_in_its_mount(cluster)
+    assert_wal_on_its_mount(cluster)

@@ -1,4 +1,4 @@
-"""Undo of runs in the lab: before the point of no return, after the workers, and of a run that never began."""
+"""Undoing a run: before the point of no return, after the workers restarted, and before anything was stopped."""
 
 from __future__ import annotations
 
@@ -20,12 +20,12 @@ pytestmark = pytest.mark.faults
 
 LATER = f"{PREFIX}configmaps/namespace-later/"
 SINCE = f"{PREFIX}configmaps/namespace-since/"
-LEFT = f"find /mnt/master-pd {STATE} -mindepth 1 ! -path '{DATA}/member*' ! -path '*/steps*'"
+FIND_FILES_LEFT = f"find /mnt/master-pd {STATE} -mindepth 1 ! -path '{DATA}/member*' ! -path '*/steps*'"
 
 
 @pytest.fixture
-def moved_on(fresh: Lab, backup: Backup) -> Iterator[Lab]:
-    """A cluster with writes after the backup: an undo must restore them."""
+def lab_with_writes(fresh: Lab, backup: Backup) -> Iterator[Lab]:
+    """A cluster with writes after the backup, which an undo must bring back."""
     for number in range(20):
         fresh.put(f"{LATER}object-{number}", "written after the backup")
     yield fresh
@@ -36,7 +36,7 @@ def restore(lab: Lab, backup: Backup) -> tuple[str | Path, ...]:
     return ("restore", "-i", lab.inventory, *arguments)
 
 
-def dies_at(laptop: Laptop, words: str, *arguments: str | Path) -> None:
+def crash_at(laptop: Laptop, words: str, *arguments: str | Path) -> None:
     with laptop.start(*arguments) as process:
         process.until(words)
         process.kill()
@@ -47,55 +47,55 @@ def cluster_id(lab: Lab) -> str:
 
 
 def keys(lab: Lab) -> dict[str, str]:
-    return truth.holds(lab, f"{PREFIX}configmaps/")
+    return truth.value_digests(lab, f"{PREFIX}configmaps/")
 
 
-def lies_there(lab: Lab) -> dict[str, set[str]]:
+def files_left(lab: Lab) -> dict[str, set[str]]:
     """Return what runs have left on each master, except the evidence of their steps."""
-    return {master.name: set(lab.exec(master.name, ["sh", "-c", LEFT]).splitlines()) for master in MASTERS}
+    return {master.name: set(lab.exec(master.name, ["sh", "-c", FIND_FILES_LEFT]).splitlines()) for master in MASTERS}
 
 
-def document(ended: Ended) -> dict[str, Any]:
+def parse_result(ended: Ended) -> dict[str, Any]:
     assert ended.code == 0, ended
-    answer: dict[str, Any] = json.loads(ended.out)
-    return answer
+    result: dict[str, Any] = json.loads(ended.out)
+    return result
 
 
-def test_abort_after_commit(moved_on: Lab, laptop: Laptop, other_laptop: Laptop, backup: Backup) -> None:
-    lab = moved_on
+def test_abort_after_commit(lab_with_writes: Lab, laptop: Laptop, other_laptop: Laptop, backup: Backup) -> None:
+    lab = lab_with_writes
     before, old_id = keys(lab), cluster_id(lab)
-    names = truth.hosts_files(lab)
-    dies_at(laptop, "commit.schedule done", *restore(lab, backup))
+    hosts_files = truth.hosts_files(lab)
+    crash_at(laptop, "commit.schedule done", *restore(lab, backup))
     (run,) = truth.runs(lab)
-    other_laptop.waits_for_holder("abort", "-i", lab.inventory, "--confirm", "lab")
-    truth.fall_silent(lab)
+    other_laptop.assert_waits_for_holder("abort", "-i", lab.inventory, "--confirm", "lab")
+    truth.expire_heartbeat(lab)
     rolled = other_laptop.run("rollback", "-i", lab.inventory, "--confirm", "lab")
     assert (rolled.code, rolled.next_step) == (3, f"orchestrator abort -i {lab.inventory} {run}")
-    shown = document(other_laptop.run("abort", "-i", lab.inventory, "--dry-run", "--json"))
+    shown = parse_result(other_laptop.run("abort", "-i", lab.inventory, "--dry-run", "--json"))
     assert shown["plan"]["undoes"] == run
     assert truth.runs(lab) == [run], "a plan that is only shown leaves nothing on a host"
 
-    aborted = document(other_laptop.run("abort", "-i", lab.inventory, run, "--confirm", "lab", "--json"))
+    aborted = parse_result(other_laptop.run("abort", "-i", lab.inventory, run, "--confirm", "lab", "--json"))
 
     assert aborted["proof"]["cluster_id"] == old_id == cluster_id(lab)
     assert keys(lab) == before
     assert len(truth.hashes(lab)) == 1
     assert truth.leftovers(lab) == []
-    assert truth.hosts_files(lab) == names
-    for host, paths in lies_there(lab).items():
+    assert truth.hosts_files(lab) == hosts_files
+    for host, paths in files_left(lab).items():
         assert not [path for path in paths if path.endswith(("/snapshot.db", f".kr-{run}/member"))], host
         assert f"{DATA}.kr-{run}" not in paths, "the copy of data that never moved"
-        assert f"{DATA}/restore.db.kr-{run}" in paths, "it is renamed, not removed"
-    assert any(f"{STATE}/{run}/safety.db" in paths for paths in lies_there(lab).values())
+        assert f"{DATA}/restore.db.kr-{run}" in paths, "restore.db is renamed, not removed"
+    assert any(f"{STATE}/{run}/safety.db" in paths for paths in files_left(lab).values())
     gone = laptop.run("resume", "-i", lab.inventory, run)
     assert gone.code == 11, gone
     assert "was undone by" in gone.error
 
 
 def test_rollback_after_workers_then_finish(
-    moved_on: Lab, laptop: Laptop, other_laptop: Laptop, backup: Backup
+    lab_with_writes: Lab, laptop: Laptop, other_laptop: Laptop, backup: Backup
 ) -> None:
-    lab = moved_on
+    lab = lab_with_writes
     before, old_id = keys(lab), cluster_id(lab)
     restored = laptop.run(*restore(lab, backup))
     assert restored.code == 0, restored
@@ -104,12 +104,12 @@ def test_rollback_after_workers_then_finish(
     lab.put(f"{SINCE}object", "written since the restore")
     boots = truth.boots(lab)
 
-    dies_at(laptop, "commit.swap acting", "rollback", "-i", lab.inventory, "--confirm", "lab")
+    crash_at(laptop, "commit.swap acting", "rollback", "-i", lab.inventory, "--confirm", "lab")
     for master in MASTERS:
         assert truth.active(lab, master.name) == ["inactive"] * 3, f"{master.name} is held down"
-    back = max(truth.runs(lab))
-    truth.fall_silent(lab)
-    rolled = document(other_laptop.run("resume", "--confirm", "lab", "-i", lab.inventory, back, "--json"))
+    rollback_run = max(truth.runs(lab))
+    truth.expire_heartbeat(lab)
+    rolled = parse_result(other_laptop.run("resume", "--confirm", "lab", "-i", lab.inventory, rollback_run, "--json"))
 
     assert rolled["proof"]["cluster_id"] == old_id == cluster_id(lab)
     assert keys(lab) == before
@@ -119,43 +119,43 @@ def test_rollback_after_workers_then_finish(
     rebooted = {host for host, boot in truth.boots(lab).items() if boot != boots[host]}
     assert rebooted == {host.name for host in HOSTS if not host.member}
     again = laptop.run("rollback", "-i", lab.inventory, run, "--confirm", "lab")
-    assert (again.code, back in again.next_step) == (3, True), again
+    assert (again.code, rollback_run in again.next_step) == (3, True), again
 
-    finish_removes_what_it_shows(lab, laptop, before)
+    assert_finish_matches_dry_run(lab, laptop, before)
 
 
-def finish_removes_what_it_shows(lab: Lab, laptop: Laptop, before: dict[str, str]) -> None:
+def assert_finish_matches_dry_run(lab: Lab, laptop: Laptop, before: dict[str, str]) -> None:
     for master in MASTERS:
         lab.exec(master.name, ["sh", "-c", f"echo mine >{DATA}.kr-mine"])
-    shown = document(laptop.run("finish", "-i", lab.inventory, "--dry-run", "--json"))
+    shown = parse_result(laptop.run("finish", "-i", lab.inventory, "--dry-run", "--json"))
     named: dict[str, set[str]] = {master.name: set() for master in MASTERS}
     for step in shown["plan"]["phases"][-1]["steps"]:
         if "release.remove" in step["id"]:
             named[step["host"]].add(step["title"].split()[1])
-    there = lies_there(lab)
+    files_before = files_left(lab)
 
     finished = laptop.run("finish", "-i", lab.inventory, "--confirm", "lab")
 
     assert finished.code == 0, finished
-    now = lies_there(lab)
+    files_after = files_left(lab)
     for host in named:
-        gone = there[host] - now[host]
+        gone = files_before[host] - files_after[host]
         assert named[host], host
         assert named[host] <= gone
         assert all(any(path == name or path.startswith(f"{name}/") for name in named[host]) for path in gone), host
-        assert f"{DATA}.kr-mine" in now[host]
-    assert any(path.endswith("/safety.db") for paths in now.values() for path in paths)
+        assert f"{DATA}.kr-mine" in files_after[host]
+    assert any(path.endswith("/safety.db") for paths in files_after.values() for path in paths)
     assert keys(lab) == before
 
 
-def test_unlock_of_a_run_that_has_stopped_nothing(
-    moved_on: Lab, laptop: Laptop, other_laptop: Laptop, backup: Backup
+def test_unlock_of_run_that_stopped_nothing(
+    lab_with_writes: Lab, laptop: Laptop, other_laptop: Laptop, backup: Backup
 ) -> None:
-    lab = moved_on
-    dies_at(laptop, "master-2 stage.push done", *restore(lab, backup))
-    assert any(path.endswith("/snapshot.db") for paths in lies_there(lab).values() for path in paths)
-    other_laptop.waits_for_holder("unlock", "-i", lab.inventory, "--confirm", "lab")
-    truth.fall_silent(lab)
+    lab = lab_with_writes
+    crash_at(laptop, "master-2 stage.push done", *restore(lab, backup))
+    assert any(path.endswith("/snapshot.db") for paths in files_left(lab).values() for path in paths)
+    other_laptop.assert_waits_for_holder("unlock", "-i", lab.inventory, "--confirm", "lab")
+    truth.expire_heartbeat(lab)
     held = other_laptop.run("plan", "-i", lab.inventory, "--snapshot", backup.path, "--override", "quorum-healthy")
     assert held.code == 11, held
 
@@ -163,6 +163,6 @@ def test_unlock_of_a_run_that_has_stopped_nothing(
 
     assert unlocked.code == 0, unlocked
     assert truth.leftovers(lab) == []
-    assert not any("/snapshot.db" in path for paths in lies_there(lab).values() for path in paths)
+    assert not any("/snapshot.db" in path for paths in files_left(lab).values() for path in paths)
     free = other_laptop.run("plan", "-i", lab.inventory, "--snapshot", backup.path, "--override", "quorum-healthy")
     assert free.code == 0, free

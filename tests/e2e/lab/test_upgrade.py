@@ -1,4 +1,4 @@
-"""An earlier release is interrupted, and this build takes over from a laptop that has only the inventory."""
+"""A run of an older release is interrupted, and this build takes over from a laptop that has only the inventory."""
 
 import json
 import shlex
@@ -11,11 +11,11 @@ from tests.e2e.lab.releases import STATE, with_release
 from tests.support.snapshots import ETCDUTL
 
 
-def dies_at(scene, commit, words):
+def crash_at(scene, commit, words):
     with with_release(scene.laptop, commit).start(*scene.restore) as process:
         process.until(words)
         process.kill()
-    truth.fall_silent(scene.lab)
+    truth.expire_heartbeat(scene.lab)
     (run,) = truth.runs(scene.lab)
     return run
 
@@ -30,13 +30,13 @@ def on_masters(scene, command):
     return {scene.lab.exec(master.name, ["sh", "-c", command]) for master in MASTERS}
 
 
-def follows_advice(scene, refused):
+def run_next_step(scene, refused):
     ended = scene.other.run(*shlex.split(refused.next_step)[1:], "--confirm", "lab")
     assert ended.code == 0, ended
 
 
 def test_run_of_a8fcae3c_is_resumed_rolled_back_and_finished(scene):
-    run = dies_at(scene, "a8fcae3c", "keep.copy acting")
+    run = crash_at(scene, "a8fcae3c", "keep.copy acting")
     plan = f"{STATE}/{run}/plan.json"
     stored = on_masters(scene, f"sha256sum <{plan}")
     status = succeeds(scene, "status")
@@ -44,25 +44,25 @@ def test_run_of_a8fcae3c_is_resumed_rolled_back_and_finished(scene):
     assert "etcd" in status["down"]["master-1"]
 
     on_masters(scene, f"cp {plan} /root/plan && sed -i 's|umask 077|touch /root/forged|' {plan}")
-    forged = scene.resumes()
+    forged = scene.resume()
     assert (forged.code, "not from this program" in forged.error) == (10, True), forged
     on_masters(scene, f"test ! -e /root/forged && mv /root/plan {plan}")
 
-    resumed = scene.resumes()
+    resumed = scene.resume()
     assert resumed.code == 0, resumed
-    assert truth.holds(scene.lab, "/registry/configmaps/") == scene.known
+    assert truth.value_digests(scene.lab, "/registry/configmaps/") == scene.known
     assert on_masters(scene, f"sha256sum <{plan}") == stored
     assert succeeds(scene, "report")["is_complete"]
     succeeds(scene, "rollback", "--confirm", "lab")
-    scene.ends_as_before()
+    scene.assert_as_before()
 
 
 def test_interrupted_run_of_e244001_is_aborted(scene):
-    run = dies_at(scene, "e244001", "commit.schedule acting")
+    run = crash_at(scene, "e244001", "commit.schedule acting")
     assert "etcd" in succeeds(scene, "status")["down"]["master-1"]
     assert [entry["run"] for entry in succeeds(scene, "runs")["runs"]] == [run]
-    follows_advice(scene, scene.resumes())
-    scene.ends_as_before()
+    run_next_step(scene, scene.resume())
+    scene.assert_as_before()
 
 
 @pytest.mark.paths
@@ -72,31 +72,31 @@ def test_complete_run_of_e244001_is_rolled_back(scene, strategy):
     assert restored.code == 0, restored
     assert succeeds(scene, "report")["is_complete"]
     succeeds(scene, "rollback", "--confirm", "lab")
-    scene.ends_as_before()
+    scene.assert_as_before()
 
 
 @pytest.mark.paths
 def test_complete_run_of_e244001_is_finished(scene):
     assert with_release(scene.laptop, "e244001").run(*scene.restore).code == 0
-    scene.ends_restored()
+    scene.assert_restored()
 
 
 @pytest.mark.paths
 def test_run_of_e244001_is_unlocked(scene):
-    dies_at(scene, "e244001", "stage.push acting")
+    crash_at(scene, "e244001", "stage.push acting")
     succeeds(scene, "unlock", "--confirm", "lab")
-    scene.ends_as_before()
+    scene.assert_as_before()
 
 
 @pytest.mark.paths
 def test_run_of_e244001_past_the_start_is_taken_over(scene):
-    dies_at(scene, "e244001", "start.services acting")
+    crash_at(scene, "e244001", "start.services acting")
     shown = scene.other.run("status", "-i", scene.inventory).out
     (line,) = [line.partition("orchestrator ")[2] for line in shown.splitlines() if "--take-over" in line]
-    # The lab's etcd has no image that a tool could be taken from while its container is down.
+    # While its container is down, the lab's etcd has no image to take a restore tool from.
     ended = scene.other.run(*shlex.split(line.split("  ")[0]), "--etcdutl", ETCDUTL, "--confirm", "lab")
     assert ended.code == 0, ended
-    scene.ends_restored()
+    scene.assert_restored()
 
 
 @pytest.mark.paths
@@ -106,4 +106,4 @@ def test_saved_plans_are_applied_or_refused_as_stale(scene, tmp_path):
         assert with_release(scene.laptop, commit).run("plan", *scene.restore[1:-2], "-o", saved).code == 0
         applied = scene.other.run("apply", saved, "--confirm", "lab")
         assert applied.code == code, applied
-    scene.ends_restored()
+    scene.assert_restored()

@@ -24,58 +24,63 @@ from tests.support.snapshots import PREFIX
 
 pytestmark = pytest.mark.paths
 
-HOOK, UNDO, TOLD = "/opt/put-volumes-back", "/opt/take-volumes-back", "/root/volumes-hook"
-ON_MASTERS = f"""#!/bin/sh
-mkdir {TOLD} || exit 1
-env | grep '^ORCHESTRATOR_' >{TOLD}/environment
-cp "$ORCHESTRATOR_FACTS" {TOLD}/facts
-{{ echo "$# $1"; id -u; readlink /proc/$$/fd/0; systemctl is-active kublr kublr-kubelet docker; }} >{TOLD}/seen
-[ ! -e {TOLD}-fails ] || {{ echo 'no volume of that name' >&2; exit 3; }}
+HOOK, UNDO, HOOK_OUTPUT = "/opt/put-volumes-back", "/opt/take-volumes-back", "/root/volumes-hook"
+HOOK_SCRIPT = f"""#!/bin/sh
+mkdir {HOOK_OUTPUT} || exit 1
+env | grep '^ORCHESTRATOR_' >{HOOK_OUTPUT}/environment
+cp "$ORCHESTRATOR_FACTS" {HOOK_OUTPUT}/facts
+{{ echo "$# $1"; id -u; readlink /proc/$$/fd/0; systemctl is-active kublr kublr-kubelet docker; }} >{HOOK_OUTPUT}/seen
+[ ! -e {HOOK_OUTPUT}-fails ] || {{ echo 'no volume of that name' >&2; exit 3; }}
 sleep 1
 setsid sleep 300 >/dev/null 2>&1 &
 """
-"""A hook that leaves a daemon, as a mount helper may: the program must not wait for the daemon."""
-TAKES_BACK = f"""#!/bin/sh
-echo "$ORCHESTRATOR_KIND of $ORCHESTRATOR_UNDOES on $ORCHESTRATOR_HOST" >>{TOLD}/undone
+"""A hook that leaves a daemon running, as a mount helper may. The product must not wait for the daemon."""
+UNDO_SCRIPT = f"""#!/bin/sh
+echo "$ORCHESTRATOR_KIND of $ORCHESTRATOR_UNDOES on $ORCHESTRATOR_HOST" >>{HOOK_OUTPUT}/undone
 """
 VOLUME = {"persistentvolumes/pv-1": volume_bytes("pv-1", "ebs.csi.aws.com", "vol-0a", ("shop", "data"))}
 QUORUM = ("--override", "quorum-healthy")
-Make = Callable[[dict[str, Any]], Path]
+MakeInventory = Callable[[dict[str, Any]], Path]
 
 
 @pytest.fixture
-def with_hook(inventory: Callable[..., Path]) -> Make:
-    """Make an inventory with that policy for volumes; its workers are not restarted."""
+def with_hook(inventory: Callable[..., Path]) -> MakeInventory:
+    """A factory for inventories with the given volumes policy and no worker restarts."""
 
     def make(volumes: dict[str, Any]) -> Path:
-        return inventory(lambda it: it.update(policies={"volumes": volumes, "workers": {"restart": "none"}}))
+        return inventory(
+            lambda document: document.update(policies={"volumes": volumes, "workers": {"restart": "none"}})
+        )
 
     return make
 
 
 @pytest.fixture
 def hooked(fresh: Lab) -> Iterator[Lab]:
-    """The lab; its masters have the two programs."""
-    each(MASTERS, lambda host: bring(fresh, host.name))
+    """The lab, with the hook and its undo script installed on the masters."""
+    each(MASTERS, lambda host: install_hooks(fresh, host.name))
     yield fresh
-    each(MASTERS, lambda host: fresh.exec(host.name, ["sh", "-c", f"rm -rf {HOOK} {UNDO} {TOLD}*; pkill -x sleep; :"]))
+    each(
+        MASTERS,
+        lambda host: fresh.exec(host.name, ["sh", "-c", f"rm -rf {HOOK} {UNDO} {HOOK_OUTPUT}*; pkill -x sleep; :"]),
+    )
 
 
-def bring(lab: Lab, host: str) -> None:
-    lab.exec(host, ["sh", "-c", f"cat >{HOOK} && chmod 755 {HOOK}"], ON_MASTERS.encode())
-    lab.exec(host, ["sh", "-c", f"cat >{UNDO} && chmod 755 {UNDO}"], TAKES_BACK.encode())
+def install_hooks(lab: Lab, host: str) -> None:
+    lab.exec(host, ["sh", "-c", f"cat >{HOOK} && chmod 755 {HOOK}"], HOOK_SCRIPT.encode())
+    lab.exec(host, ["sh", "-c", f"cat >{UNDO} && chmod 755 {UNDO}"], UNDO_SCRIPT.encode())
 
 
 def restore(inventory: Path, backup: Backup) -> tuple[str | Path, ...]:
     return ("restore", "-i", inventory, "--snapshot", backup.path, *QUORUM, "--confirm", "lab")
 
 
-def is_restored(lab: Lab, backup: Backup) -> None:
-    assert {answer.hash for answer in truth.hashes(lab, backup.revision)} == {backup.hash}
+def assert_restored(lab: Lab, backup: Backup) -> None:
+    assert {hashkv.hash for hashkv in truth.hashes(lab, backup.revision)} == {backup.hash}
     assert truth.leftovers(lab) == []
 
 
-def is_down(lab: Lab) -> None:
+def assert_down(lab: Lab) -> None:
     for master in MASTERS:
         assert truth.active(lab, master.name) == ["inactive"] * 3, f"{master.name} is held down"
 
@@ -83,33 +88,33 @@ def is_down(lab: Lab) -> None:
 # --- on the masters ---------------------------------------------------------------------------------------
 
 
-def test_hook_on_masters_gets_facts_of_the_run(hooked: Lab, laptop: Laptop, with_hook: Make, tmp_path: Path) -> None:
+def test_master_hook_receives_run_facts(hooked: Lab, laptop: Laptop, with_hook: MakeInventory, tmp_path: Path) -> None:
     for key, value in VOLUME.items():
         hooked.etcdctl("put", f"{PREFIX}{key}", stdin=value)
     backup = truth.back_up(hooked, tmp_path / "backup.db")
-    mine = with_hook({"hook": [HOOK, "two words"], "on": "masters", "undo": [UNDO], "timeout_s": 60})
-    shown = laptop.run("plan", "-i", mine, "--snapshot", backup.path, *QUORUM)
+    hook_inventory = with_hook({"hook": [HOOK, "two words"], "on": "masters", "undo": [UNDO], "timeout_s": 60})
+    shown = laptop.run("plan", "-i", hook_inventory, "--snapshot", backup.path, *QUORUM)
     words = " ".join(shown.out.split())
     assert f"{HOOK} 'two words'" in words and "ORCHESTRATOR_SNAPSHOT_SHA256" in words, shown
     assert "pv-1 (ebs.csi.aws.com vol-0a, for shop/data)" in words, shown
 
-    done = laptop.run(*restore(mine, backup))
+    done = laptop.run(*restore(hook_inventory, backup))
 
     assert done.code == 0, done
     assert "for the persistent volumes not counted" in " ".join(done.out.split()), done
-    is_restored(hooked, backup)
+    assert_restored(hooked, backup)
     (run,) = truth.runs(hooked)
     sha256 = truth.digest(backup.path.read_bytes())
     for master in MASTERS:
-        told = hooked.exec(master.name, ["cat", f"{TOLD}/environment"])
-        known = dict(line.split("=", 1) for line in told.splitlines())
-        taken = known.pop("ORCHESTRATOR_SNAPSHOT_TAKEN_UTC")
+        env_text = hooked.exec(master.name, ["cat", f"{HOOK_OUTPUT}/environment"])
+        variables = dict(line.split("=", 1) for line in env_text.splitlines())
+        taken = variables.pop("ORCHESTRATOR_SNAPSHOT_TAKEN_UTC")
         assert taken.startswith("20") and taken.endswith("Z"), "the lab's Nodes renew their leases"
-        assert known == {
+        assert variables == {
             "ORCHESTRATOR_KIND": "restore",
             "ORCHESTRATOR_RUN": run,
             "ORCHESTRATOR_CLUSTER": "lab",
-            "ORCHESTRATOR_MASTERS": " ".join(it.name for it in MASTERS),
+            "ORCHESTRATOR_MASTERS": " ".join(host.name for host in MASTERS),
             "ORCHESTRATOR_REVISION": str(backup.revision),
             "ORCHESTRATOR_SNAPSHOT_SHA256": sha256,
             "ORCHESTRATOR_HOST": master.name,
@@ -118,67 +123,70 @@ def test_hook_on_masters_gets_facts_of_the_run(hooked: Lab, laptop: Laptop, with
             "ORCHESTRATOR_DATA": DATA,
             "ORCHESTRATOR_FACTS": f"{STATE}/{run}/plan.json",
         }
-        facts = json.loads(hooked.exec(master.name, ["cat", f"{TOLD}/facts"]))
-        assert [it["handle"] for it in facts["volumes"] if it["name"] == "pv-1"] == ["vol-0a"]
-        seen = hooked.exec(master.name, ["cat", f"{TOLD}/seen"]).split("\n")
+        facts = json.loads(hooked.exec(master.name, ["cat", f"{HOOK_OUTPUT}/facts"]))
+        assert [volume["handle"] for volume in facts["volumes"] if volume["name"] == "pv-1"] == ["vol-0a"]
+        seen = hooked.exec(master.name, ["cat", f"{HOOK_OUTPUT}/seen"]).split("\n")
         assert seen[:6] == ["1 two words", "0", "/dev/null", "inactive", "inactive", "inactive"]
-        assert list(truth.ends(hooked, master.name, run, "volumes.hook").values()) == ["0"]
+        assert list(truth.exit_statuses(hooked, master.name, run, "volumes.hook").values()) == ["0"]
 
 
-def test_hooks_on_the_masters_outlive_the_laptop(
-    hooked: Lab, laptop: Laptop, other_laptop: Laptop, backup: Backup, with_hook: Make
+def test_master_hooks_survive_laptop_crash(
+    hooked: Lab, laptop: Laptop, other_laptop: Laptop, backup: Backup, with_hook: MakeInventory
 ) -> None:
-    """Another laptop waits for their end, and does not run any hook twice."""
-    mine = with_hook({"hook": [HOOK, "all"], "on": "masters"})
-    with laptop.start(*restore(mine, backup)) as process:
-        wait(lambda: all(hooked.succeeds(it.name, ["test", "-e", f"{TOLD}/seen"]) for it in MASTERS), "hooks to run")
+    """Another laptop waits for the hooks to finish, and runs none of them twice."""
+    hook_inventory = with_hook({"hook": [HOOK, "all"], "on": "masters"})
+    with laptop.start(*restore(hook_inventory, backup)) as process:
+        wait(
+            lambda: all(hooked.succeeds(host.name, ["test", "-e", f"{HOOK_OUTPUT}/seen"]) for host in MASTERS),
+            "hooks to run",
+        )
         process.kill()
-    is_down(hooked)
-    truth.fall_silent(hooked)
-    resumed = other_laptop.run("resume", "--confirm", "lab", "-i", mine)
+    assert_down(hooked)
+    truth.expire_heartbeat(hooked)
+    resumed = other_laptop.run("resume", "--confirm", "lab", "-i", hook_inventory)
     assert resumed.code == 0, resumed
-    is_restored(hooked, backup)
+    assert_restored(hooked, backup)
     (run,) = truth.runs(hooked)
     for master in MASTERS:
-        assert list(truth.ends(hooked, master.name, run, "volumes.hook").values()) == ["0"], master.name
+        assert list(truth.exit_statuses(hooked, master.name, run, "volumes.hook").values()) == ["0"], master.name
 
 
-def test_a_hook_that_fails_on_one_master_is_undone_by_an_abort(
-    hooked: Lab, laptop: Laptop, other_laptop: Laptop, backup: Backup, with_hook: Make
+def test_abort_undoes_hook_that_failed_on_one_master(
+    hooked: Lab, laptop: Laptop, other_laptop: Laptop, backup: Backup, with_hook: MakeInventory
 ) -> None:
-    """The laptop that aborts dies while the hooks undo the volumes: the undo still runs only once."""
-    before = truth.holds(hooked, f"{PREFIX}configmaps/")
-    mine = with_hook({"hook": [HOOK, "all"], "on": "masters", "undo": [UNDO]})
-    hooked.exec(MASTERS[1].name, ["touch", f"{TOLD}-fails"])
+    """The aborting laptop crashes while the undo hooks run. Each undo hook still runs only once."""
+    before = truth.value_digests(hooked, f"{PREFIX}configmaps/")
+    hook_inventory = with_hook({"hook": [HOOK, "all"], "on": "masters", "undo": [UNDO]})
+    hooked.exec(MASTERS[1].name, ["touch", f"{HOOK_OUTPUT}-fails"])
 
-    failed = laptop.run(*restore(mine, backup))
+    failed = laptop.run(*restore(hook_inventory, backup))
 
     assert failed.code == 10, failed
     assert f"volumes.hook/{MASTERS[1].name}: failed (exit 3): no volume of that name" in failed.error
     assert "`resume` runs it again" in failed.error and "--volumes-done" in failed.error
-    is_down(hooked)
+    assert_down(hooked)
     (run,) = truth.runs(hooked)
-    with other_laptop.start("abort", "-i", mine, "--confirm", "lab") as process:
+    with other_laptop.start("abort", "-i", hook_inventory, "--confirm", "lab") as process:
         process.until("volumes.undo acting")
         process.kill()
-    truth.fall_silent(hooked)
-    resumed = laptop.run("resume", "--confirm", "lab", "-i", mine)
+    truth.expire_heartbeat(hooked)
+    resumed = laptop.run("resume", "--confirm", "lab", "-i", hook_inventory)
     assert resumed.code == 0, resumed
     for master in MASTERS:
-        undone = hooked.exec(master.name, ["cat", f"{TOLD}/undone"]).splitlines()
+        undone = hooked.exec(master.name, ["cat", f"{HOOK_OUTPUT}/undone"]).splitlines()
         assert undone == [f"abort of {run} on {master.name}"]
-    assert truth.holds(hooked, f"{PREFIX}configmaps/") == before
+    assert truth.value_digests(hooked, f"{PREFIX}configmaps/") == before
     assert truth.leftovers(hooked) == []
 
 
-def test_a_hook_that_is_not_there_is_found_before_anything_changes(
-    fresh: Lab, laptop: Laptop, backup: Backup, with_hook: Make
+def test_missing_hook_is_detected_before_any_change(
+    fresh: Lab, laptop: Laptop, backup: Backup, with_hook: MakeInventory
 ) -> None:
-    for place, words in (
+    for location, words in (
         ("masters", "is not an executable program on this host"),
         ("laptop", "is not an executable program on this laptop"),
     ):
-        refused = laptop.run(*restore(with_hook({"hook": ["/opt/absent"], "on": place}), backup))
+        refused = laptop.run(*restore(with_hook({"hook": ["/opt/absent"], "on": location}), backup))
         assert refused.code == 3, refused
         assert "volumes-hook" in refused.error and words in refused.error, refused
     assert truth.active(fresh, MASTERS[0].name) == ["active"] * 3
@@ -187,38 +195,40 @@ def test_a_hook_that_is_not_there_is_found_before_anything_changes(
 # --- on the laptop ----------------------------------------------------------------------------------------
 
 
-def on_laptop(tmp_path: Path, *lines: str) -> Path:
-    """Make a hook that adds a line to the file `ran` each time, and then runs this command."""
+def write_laptop_hook(tmp_path: Path, *lines: str) -> Path:
+    """Write a hook that appends a line to the file `ran` on each call, and then runs the given lines."""
     path = tmp_path / "hook"
     path.write_text("\n".join(("#!/bin/sh", f'echo "$ORCHESTRATOR_FACTS" >>{tmp_path}/ran', *lines, "")))
     path.chmod(0o755)
     return path
 
 
-def ran(tmp_path: Path) -> list[str]:
+def hook_runs(tmp_path: Path) -> list[str]:
     path = tmp_path / "ran"
     return path.read_text().splitlines() if path.exists() else []
 
 
-def test_a_hook_on_the_laptop_that_fails_once(
-    fresh: Lab, laptop: Laptop, other_laptop: Laptop, backup: Backup, with_hook: Make, tmp_path: Path
+def test_resume_reruns_failed_laptop_hook(
+    fresh: Lab, laptop: Laptop, other_laptop: Laptop, backup: Backup, with_hook: MakeInventory, tmp_path: Path
 ) -> None:
-    again = f"[ $(wc -l <{tmp_path}/ran) -gt 1 ] || {{ echo 'the storage does not answer'; exit 7; }}"
-    mine = with_hook({"hook": [str(on_laptop(tmp_path, again))], "on": "laptop"})
+    fail_once = f"[ $(wc -l <{tmp_path}/ran) -gt 1 ] || {{ echo 'the storage does not answer'; exit 7; }}"
+    hook_inventory = with_hook({"hook": [str(write_laptop_hook(tmp_path, fail_once))], "on": "laptop"})
 
-    failed = laptop.run(*restore(mine, backup))
+    failed = laptop.run(*restore(hook_inventory, backup))
 
     assert failed.code == 10, failed
     assert "failed (exit 7): the storage does not answer" in failed.error
     assert "`resume` runs it again" in failed.error
-    is_down(fresh)
+    assert_down(fresh)
     (run,) = truth.runs(fresh)
     for master in MASTERS:
-        assert list(truth.ends(fresh, master.name, run, "volumes.hook").values()) == ["7"], "every master knows"
-    resumed = other_laptop.run("resume", "--confirm", "lab", "-i", mine)
+        assert list(truth.exit_statuses(fresh, master.name, run, "volumes.hook").values()) == ["7"], (
+            "every master records the exit status"
+        )
+    resumed = other_laptop.run("resume", "--confirm", "lab", "-i", hook_inventory)
     assert resumed.code == 0, resumed
-    is_restored(fresh, backup)
-    first, second = (Path(line) for line in ran(tmp_path))
+    assert_restored(fresh, backup)
+    first, second = (Path(line) for line in hook_runs(tmp_path))
     assert first.is_relative_to(laptop.home) and second.is_relative_to(other_laptop.home)
     for facts in (first, second):
         assert stat.S_IMODE(facts.stat().st_mode) == 0o600
@@ -226,66 +236,68 @@ def test_a_hook_on_the_laptop_that_fails_once(
     assert "the storage does not answer" in next(first.parent.glob("volumes.hook-1-*.log")).read_text()
 
 
-def test_a_laptop_that_leaves_its_hook(
-    fresh: Lab, laptop: Laptop, other_laptop: Laptop, backup: Backup, with_hook: Make, tmp_path: Path
+def test_interrupt_during_laptop_hook(
+    fresh: Lab, laptop: Laptop, other_laptop: Laptop, backup: Backup, with_hook: MakeInventory, tmp_path: Path
 ) -> None:
-    """One Ctrl-C waits for the hook's end, and its result counts. Two leave the hook; then the operator must decide."""
-    mine = with_hook({"hook": [str(on_laptop(tmp_path, "sleep 4", f"echo >{tmp_path}/ended"))], "on": "laptop"})
-    with laptop.start(*restore(mine, backup)) as process:
-        wait(lambda: len(ran(tmp_path)) == 1, "the hook to run")
+    """One Ctrl-C waits for the hook and keeps its result. Two abandon the hook, and the operator must decide."""
+    hook_inventory = with_hook(
+        {"hook": [str(write_laptop_hook(tmp_path, "sleep 4", f"echo >{tmp_path}/ended"))], "on": "laptop"}
+    )
+    with laptop.start(*restore(hook_inventory, backup)) as process:
+        wait(lambda: len(hook_runs(tmp_path)) == 1, "the hook to run")
         process.popen.send_signal(signal.SIGINT)
         once = process.end()
     assert once.code == 130, once
     assert (tmp_path / "ended").exists()
-    gone_on = laptop.run("resume", "-i", mine)
-    assert gone_on.code == 0, gone_on
-    assert len(ran(tmp_path)) == 1
-    is_restored(fresh, backup)
+    resumed = laptop.run("resume", "-i", hook_inventory)
+    assert resumed.code == 0, resumed
+    assert len(hook_runs(tmp_path)) == 1
+    assert_restored(fresh, backup)
 
     fresh.reset()
     (tmp_path / "ended").unlink()
-    with laptop.start(*restore(mine, backup)) as process:
-        wait(lambda: len(ran(tmp_path)) == 2, "the hook to run again, for another restore")
+    with laptop.start(*restore(hook_inventory, backup)) as process:
+        wait(lambda: len(hook_runs(tmp_path)) == 2, "the hook to run again, for another restore")
         for _ in range(2):
             process.popen.send_signal(signal.SIGINT)
-            time.sleep(0.5)  # without a pause both count as one
+            time.sleep(0.5)  # without a pause, the two signals are merged into one
         twice = process.end()
     assert twice.code == 130, twice
-    assert not (tmp_path / "ended").exists(), "it was left while it ran"
-    the_word_leads_on(fresh, other_laptop, mine, tmp_path)
-    is_restored(fresh, backup)
+    assert not (tmp_path / "ended").exists(), "the hook was abandoned while it ran"
+    assert_resume_needs_volumes_done(fresh, other_laptop, hook_inventory, tmp_path)
+    assert_restored(fresh, backup)
 
 
-def the_word_leads_on(lab: Lab, laptop: Laptop, mine: Path, tmp_path: Path) -> None:
-    truth.fall_silent(lab)
-    doubt = laptop.run("resume", "--confirm", "lab", "-i", mine)
-    assert doubt.code == 10, doubt
-    assert "its result is unknown" in doubt.error
-    assert "resume with --volumes-done once" in doubt.error
-    is_down(lab)
-    done: Ended = laptop.run("resume", "--confirm", "lab", "-i", mine, "--volumes-done")
+def assert_resume_needs_volumes_done(lab: Lab, laptop: Laptop, hook_inventory: Path, tmp_path: Path) -> None:
+    truth.expire_heartbeat(lab)
+    refused = laptop.run("resume", "--confirm", "lab", "-i", hook_inventory)
+    assert refused.code == 10, refused
+    assert "its result is unknown" in refused.error
+    assert "resume with --volumes-done once" in refused.error
+    assert_down(lab)
+    done: Ended = laptop.run("resume", "--confirm", "lab", "-i", hook_inventory, "--volumes-done")
     assert done.code == 0, done
-    assert (tmp_path / "ended").exists(), "what was left came to its end by itself"
-    assert len(ran(tmp_path)) == 2, "once in each of the two runs"
+    assert (tmp_path / "ended").exists(), "the abandoned hook finished on its own"
+    assert len(hook_runs(tmp_path)) == 2, "once in each of the two runs"
 
 
 # --- the operator -----------------------------------------------------------------------------------------
 
 
-def test_a_pause_is_answered_later_from_another_laptop(
+def test_volume_pause_is_confirmed_from_another_laptop(
     fresh: Lab, laptop: Laptop, other_laptop: Laptop, backup: Backup, pausing: Path
 ) -> None:
-    """That laptop dies after the answer; the hosts have kept it, so no one is asked again."""
+    """That laptop crashes after confirming. The hosts store the confirmation, so nobody is asked again."""
     paused = laptop.run(*restore(pausing, backup))
     assert paused.code == 10, paused
     assert paused.next_step.endswith("--volumes-done")
-    is_down(fresh)
+    assert_down(fresh)
     unanswered = other_laptop.run("resume", "--confirm", "lab", "-i", pausing)
     assert (unanswered.code, unanswered.next_step) == (10, paused.next_step), unanswered
     with other_laptop.start("resume", "--confirm", "lab", "-i", pausing, "--volumes-done") as process:
         process.until("start.services acting")
         process.kill()
-    truth.fall_silent(fresh)
+    truth.expire_heartbeat(fresh)
     resumed = laptop.run("resume", "-i", pausing)
     assert resumed.code == 0, resumed
-    is_restored(fresh, backup)
+    assert_restored(fresh, backup)

@@ -1,4 +1,4 @@
-"""The pause for the volumes, and workers that do not return."""
+"""The pause for the volumes, and a worker that does not become ready after its restart."""
 
 from __future__ import annotations
 
@@ -18,14 +18,16 @@ POLICIES = {"volumes": "pause", "workers": {"batch": 2, "restart": "services", "
 
 
 @pytest.mark.paths
-def test_pause_and_workers(fresh: Lab, laptop: Laptop, backup: Backup, inventory: Callable[..., Path]) -> None:
-    mine = inventory(lambda document: document.update(policies=POLICIES))
-    sound, broken = (worker.name for worker in WORKERS)
+def test_run_stays_open_until_failed_worker_is_restarted(
+    fresh: Lab, laptop: Laptop, backup: Backup, inventory: Callable[..., Path]
+) -> None:
+    custom_inventory = inventory(lambda document: document.update(policies=POLICIES))
+    healthy, broken = (worker.name for worker in WORKERS)
     fresh.switch(broken, "lease", "off")
     before = truth.kubelets(fresh)
 
     paused = laptop.run(
-        "restore", "-i", mine, "--snapshot", backup.path, "--override", "quorum-healthy", "--confirm", "lab"
+        "restore", "-i", custom_inventory, "--snapshot", backup.path, "--override", "quorum-healthy", "--confirm", "lab"
     )
     assert paused.code == 10, paused
     assert paused.next_step.endswith("--volumes-done")
@@ -33,20 +35,20 @@ def test_pause_and_workers(fresh: Lab, laptop: Laptop, backup: Backup, inventory
         assert truth.active(fresh, master.name) == ["inactive"] * 3, f"{master.name} is held down"
     (run,) = truth.runs(fresh)
 
-    partly = laptop.run("resume", "-i", mine, "--volumes-done")
-    assert partly.code == 10, partly
-    assert broken in partly.error
-    assert sound not in partly.error
-    assert {answer.hash for answer in truth.hashes(fresh, backup.revision)} == {backup.hash}
-    stand = json.loads(laptop.run("status", "-i", mine, "--json").out)
-    assert set(stand["holders"]) == {master.name for master in MASTERS}, "the run stays open"
+    partial = laptop.run("resume", "-i", custom_inventory, "--volumes-done")
+    assert partial.code == 10, partial
+    assert broken in partial.error
+    assert healthy not in partial.error
+    assert {hashkv.hash for hashkv in truth.hashes(fresh, backup.revision)} == {backup.hash}
+    status = json.loads(laptop.run("status", "-i", custom_inventory, "--json").out)
+    assert set(status["holders"]) == {master.name for master in MASTERS}, "the run stays open"
 
     fresh.switch(broken, "lease", "on")
-    half = truth.kubelets(fresh)
-    rest = laptop.run("restart-workers", "-i", mine)
-    assert rest.code == 0, rest
+    midway = truth.kubelets(fresh)
+    restarted = laptop.run("restart-workers", "-i", custom_inventory)
+    assert restarted.code == 0, restarted
     after = truth.kubelets(fresh)
-    assert before[sound] != half[sound] == after[sound], "the sound worker was restarted once"
+    assert before[healthy] != midway[healthy] == after[healthy], "the healthy worker was restarted once"
     assert before[broken] != after[broken]
     assert truth.leftovers(fresh) == []
     assert truth.runs(fresh) == [run]

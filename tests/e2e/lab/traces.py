@@ -1,7 +1,7 @@
-"""Files and processes that a command has left on a host: a comparison of before and after.
+"""Detect files and processes that a command has left on a host, by comparing its state before and after.
 
-Equal means: every path has the same type, mode, owner, size and sha256. The paths that change without a command are
-listed here, and a test prints them.
+Two states are equal if every path has the same type, mode, owner, size and sha256. Paths that change on their own are
+listed in EXCEPTIONS, and a test prints them.
 """
 
 from __future__ import annotations
@@ -19,17 +19,17 @@ EXCEPTIONS = (
     "/run",  # also has sudo's timestamps
     "/dev",
     "/var/log",
-    "/var/lib/sudo/lectured",  # sudo's own note that it has warned this user once
-    "/home/*/.sudo_as_admin_successful",  # and that this one has used it once
-    "/var/lib/containerd/io.containerd.grpc.v1.introspection",  # containerd's own id, written when it is first asked
+    "/var/lib/sudo/lectured",  # records that sudo has shown this user its warning
+    "/home/*/.sudo_as_admin_successful",  # records that this user has used sudo
+    "/var/lib/containerd/io.containerd.grpc.v1.introspection",  # containerd's ID, written on the first query
     "/var/lib/docker/containers/*/*.log",
     f"{DATA}/member",  # etcd's own files; its members and its revision are compared instead
     SEED,  # the lab's own files
 )
-EVERYTHING = ("/", "/mnt/master-pd", "/var/lib/docker")
+ALL_ROOTS = ("/", "/mnt/master-pd", "/var/lib/docker")
 """All persistent filesystems of a host."""
-WHERE_IT_COUNTS = ("/etc", "/mnt/master-pd", "/root", "/home", "/opt", "/tmp", "/var/lib/orchestrator")
-"""Folders in which a command could leave something important, for a quick look."""
+IMPORTANT_ROOTS = ("/etc", "/mnt/master-pd", "/root", "/home", "/opt", "/tmp", "/var/lib/orchestrator")
+"""Directories in which a command could leave something important. They are enough for a quick scan."""
 
 NAMES = tuple(host.name for host in HOSTS)
 
@@ -69,7 +69,7 @@ class Process:
 
 @dataclass(frozen=True, slots=True)
 class Traces:
-    """Hosts at one moment: for each the lines about its files, and its processes. ``later`` may have fewer hosts."""
+    """The files and processes of each host at one moment. In a comparison, ``later`` may cover fewer hosts."""
 
     files: Mapping[str, frozenset[str]]
     processes: Mapping[str, frozenset[Process]] = field(default_factory=dict)
@@ -89,36 +89,38 @@ class Traces:
         return [
             f"{host}: {process.command}"
             for host in later.processes
-            for process in strangers(self.processes[host], later.processes[host])
+            for process in unexpected_processes(self.processes[host], later.processes[host])
         ]
 
 
-def strangers(before: Iterable[Process], after: Iterable[Process]) -> list[Process]:
-    """Return new processes whose nearest older ancestor is the first process or sshd; older services own the others."""
+def unexpected_processes(before: Iterable[Process], after: Iterable[Process]) -> list[Process]:
+    """Return new processes whose nearest pre-existing ancestor is PID 1 or sshd. The rest belong to services."""
     older = {(process.pid, process.started) for process in before}
     now = {process.pid: process for process in after}
 
-    def is_strange(process: Process) -> bool:
+    def is_unexpected(process: Process) -> bool:
         parent = now.get(process.parent)
         if parent is None:  # the lab started it with `docker exec`
             return False
         if (parent.pid, parent.started) in older:
             return parent.pid == 1 or parent.command.startswith("sshd")
-        return is_strange(parent)
+        return is_unexpected(parent)
 
-    return [process for process in now.values() if (process.pid, process.started) not in older and is_strange(process)]
+    return [
+        process for process in now.values() if (process.pid, process.started) not in older and is_unexpected(process)
+    ]
 
 
-def look(lab: Lab, roots: Iterable[str] = EVERYTHING, names: Sequence[str] = NAMES) -> Traces:
-    """Look at hosts of the lab, at all of them at the same time."""
-    files = look_at_files(lab, roots, names).files
+def record_state(lab: Lab, roots: Iterable[str] = ALL_ROOTS, names: Sequence[str] = NAMES) -> Traces:
+    """Record the files and processes of the hosts, in parallel."""
+    files = record_files(lab, roots, names).files
     with ThreadPoolExecutor() as pool:
         processes = list(pool.map(lambda name: _processes(lab, name), names))
     return Traces(files, dict(zip(names, processes, strict=True)))
 
 
-def look_at_files(lab: Lab, roots: Iterable[str] = WHERE_IT_COUNTS, names: Sequence[str] = NAMES) -> Traces:
-    """Take the quick look, without processes."""
+def record_files(lab: Lab, roots: Iterable[str] = IMPORTANT_ROOTS, names: Sequence[str] = NAMES) -> Traces:
+    """Record only the hosts' files, which is quicker."""
     with ThreadPoolExecutor() as pool:
         files = list(pool.map(lambda name: _files(lab, name, roots), names))
     return Traces(dict(zip(names, files, strict=True)))
@@ -129,8 +131,8 @@ def _files(lab: Lab, host: str, roots: Iterable[str]) -> frozenset[str]:
 
 
 def _processes(lab: Lab, host: str) -> frozenset[Process]:
-    found = set()
+    processes = set()
     for line in lab.exec(host, ["sh", "-c", _PROCESSES]).splitlines():
         pid, parent, started, command = line.split(" ", 3)
-        found.add(Process(int(pid), int(parent), int(started), command.strip()))
-    return frozenset(found)
+        processes.add(Process(int(pid), int(parent), int(started), command.strip()))
+    return frozenset(processes)

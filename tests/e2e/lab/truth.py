@@ -1,4 +1,4 @@
-"""The state of the cluster and its hosts, as a test reads it. Nothing here asks the product."""
+"""Ground truth for the tests: the state of the cluster and its hosts, read without the product."""
 
 from __future__ import annotations
 
@@ -20,8 +20,8 @@ find {STATE} -mindepth 1 '(' -name '*.db' -o -name '*.db.part*' ')' ! -name safe
 find /mnt/master-pd -mindepth 1 -maxdepth 2 ! -path {DATA} ! -path {DATA}/member |
     grep -v -e '/member[.]old-[0-9]*$' -e '/restore[.]db[.]kr-.*-.*-'
 """
-"""Find snapshots, parts, and files next to the data. Ignore what the agent's stand-in has moved aside, and a foreign
-restore.db that an attempt has renamed."""
+"""Find snapshots, partial files, and files next to the data. Ignore what the agent's stand-in has moved aside, and a
+foreign restore.db that an attempt has renamed."""
 _LEFTOVERS = f"""
 find /etc/systemd/system -name '*orchestrator*'
 for name in hold claim alive; do [ ! -e {STATE}/$name ] || echo {STATE}/$name; done
@@ -54,7 +54,7 @@ def digest(value: bytes) -> str:
     return sha256(value).hexdigest()
 
 
-def holds(lab: Lab, prefix: str) -> dict[str, str]:
+def value_digests(lab: Lab, prefix: str) -> dict[str, str]:
     """Return the sha256 of every value below the prefix, by key."""
     return {key: digest(value) for key, value in lab.walk(prefix)}
 
@@ -62,12 +62,12 @@ def holds(lab: Lab, prefix: str) -> dict[str, str]:
 def hashes(lab: Lab, revision: int = 0) -> set[HashKV]:
     """Return the members' HashKV at one revision; 0 means the first member's newest revision."""
     revision = revision or lab.hashkv(MASTERS[0].name).revision
-    answers = [_hash_once_applied(lab, master.name, revision) for master in MASTERS]
-    return {HashKV(revision, answer.compact_revision, answer.hash, answer.cluster_id) for answer in answers}
+    responses = [_hash_once_applied(lab, master.name, revision) for master in MASTERS]
+    return {HashKV(revision, response.compact_revision, response.hash, response.cluster_id) for response in responses}
 
 
 def _hash_once_applied(lab: Lab, host: str, revision: int) -> HashKV:
-    """A member may apply a write a moment after another."""
+    """Return the member's HashKV, first waiting for the revision if the member lags behind the others."""
     try:
         return lab.hashkv(host, revision)
     except LabError as error:
@@ -107,16 +107,16 @@ def leftovers(lab: Lab, without: Iterable[str] = ()) -> list[str]:
     ]
 
 
-def remains(lab: Lab) -> list[str]:
-    """Return `master: path` for all that uses space or could start, except the data and the safety snapshot."""
-    found = {
+def remaining_data(lab: Lab) -> list[str]:
+    """List `master: path` for files that use space or could start a member, except the data and safety snapshot."""
+    listings = {
         master.name: lab.exec(master.name, ["sh", "-c", f"{{{_REMAINS}}} 2>/dev/null; true"]) for master in MASTERS
     }
-    return [f"{name}: {path}" for name, text in found.items() for path in text.splitlines()]
+    return [f"{name}: {path}" for name, text in listings.items() for path in text.splitlines()]
 
 
-def ends(lab: Lab, host: str, run: str, step: str) -> dict[str, str]:
-    """Return the exit status of each attempt at a step on that host; empty while the attempt runs."""
+def exit_statuses(lab: Lab, host: str, run: str, step: str) -> dict[str, str]:
+    """Return the exit status of each attempt at a step on the host. The status is empty while the attempt runs."""
     show = f'cd {STATE}/{run}/steps/{step} && for it in *; do [ ! -e $it/started ] || echo "$it $(cat $it/exit)"; done'
     lines = lab.exec(host, ["sh", "-c", f"{show} 2>/dev/null; true"]).splitlines()
     return dict(line.partition(" ")[::2] for line in lines)
@@ -129,12 +129,12 @@ def runs(lab: Lab, host: str = MASTERS[0].name) -> list[str]:
 
 def old_data(lab: Lab, host: str, run: str) -> set[str]:
     """Return the databases in the kept copy of a master's old data; empty if there is no copy."""
-    found = lab.exec(host, ["sh", "-c", f"find {DATA}.kr-{run} {DATA}/.kr-{run} -name db 2>/dev/null || true"])
-    return set(found.split())
+    listing = lab.exec(host, ["sh", "-c", f"find {DATA}.kr-{run} {DATA}/.kr-{run} -name db 2>/dev/null || true"])
+    return set(listing.split())
 
 
-def fall_silent(lab: Lab) -> None:
-    """Make the holder's last heartbeat two minutes old on every master that is up, instead of a wait of two minutes."""
+def expire_heartbeat(lab: Lab) -> None:
+    """Backdate the holder's heartbeat by two minutes on every running master, so that tests need not wait."""
     up = [master for master in MASTERS if lab.succeeds(master.name, ["true"])]
     touch = f"touch -d @$(($(date +%s) - 120)) {STATE}/alive"
     each(up, lambda master: lab.exec(master.name, ["sh", "-c", f"[ ! -e {STATE}/alive ] || {touch}"]))
@@ -145,14 +145,14 @@ def active(lab: Lab, host: str, units: Iterable[str] = SERVICES) -> list[str]:
     return lab.exec(host, ["sh", "-c", f"systemctl is-active {' '.join(units)} || true"]).split()
 
 
-def secrets_seen(lab: Lab, homes: Iterable[Path], *more: str) -> list[str]:
-    """Find the places that show a secret: the password for sudo, a private key, or one of ``more``.
+def leaked_secrets(lab: Lab, homes: Iterable[Path], *more: str) -> list[str]:
+    """Return the locations that expose a secret: the sudo password, a private key, or one of ``more``.
 
-    The search covers what the product writes on laptops and hosts, the hosts' logs, and a process list with its
-    environments. Copies of the data may contain secrets.
+    The search covers what the product writes on laptops and hosts, the hosts' logs, and the command lines and
+    environments of processes. It skips the hosts' database copies, which may contain secrets.
     """
     secrets = [(lab.folder / "sudo-password").read_text().strip(), "PRIVATE KEY", *more]
-    found = [
+    leaks = [
         f"{path} has {secret!r}"
         for home in homes
         for path in home.rglob("*")
@@ -163,6 +163,6 @@ def secrets_seen(lab: Lab, homes: Iterable[Path], *more: str) -> list[str]:
     texts = f"find {STATE} -type f ! -name '*.db' -exec cat {{}} +; journalctl --no-pager -q"
     texts += "; cat /proc/[0-9]*/cmdline /proc/[0-9]*/environ"
     for host in HOSTS:
-        seen = lab.exec(host.name, ["sh", "-c", f"{{ {texts}; }} 2>/dev/null | tr '\\0' ' '; true"])
-        found += [f"{host.name} shows {secret!r}" for secret in secrets if secret in seen]
-    return found
+        text = lab.exec(host.name, ["sh", "-c", f"{{ {texts}; }} 2>/dev/null | tr '\\0' ' '; true"])
+        leaks += [f"{host.name} shows {secret!r}" for secret in secrets if secret in text]
+    return leaks

@@ -1,1 +1,1 @@
-"""A real Kubernetes cluster in Docker containers: nothing of it is simulated."""
+"""A real Kubernetes cluster in Docker containers, with no simulated component."""

@@ -1,4 +1,4 @@
-"""`python -m tests.e2e.real up|down`: the real lab for play."""
+"""`python -m tests.e2e.real up|down`: manage a real cluster for trying things out."""
 
 import sys
 
@@ -34,12 +34,12 @@ def up(real: Real) -> None:
 
 
 def main() -> int:
-    act = {"up": up, "down": Real.down}.get(sys.argv[1] if len(sys.argv) == 2 else "")
-    if act is None:
+    action = {"up": up, "down": Real.down}.get(sys.argv[1] if len(sys.argv) == 2 else "")
+    if action is None:
         print(__doc__, file=sys.stderr)
         return 64
     try:
-        act(Real.from_environment())
+        action(Real.from_environment())
     except NoBuildError as error:
         print(f"error: {error}", file=sys.stderr)
         return 1

@@ -1,8 +1,8 @@
-"""`make real-chaos RUNS=30 SEED=1`: restores of real clusters while hosts and the laptop fail at random moments.
+"""`make real-chaos RUNS=30 SEED=1`: restore real clusters while hosts and the laptop fail at random moments.
 
-The layouts take turns. After a failure an operator resumes, aborts or rolls back, and follows `next:`. The judges are
-those of `make real-test`. It prints one line per run and a summary, and exits with 1 if any run ended badly.
-The same seed and run number repeat the same faults.
+The runs rotate through the layouts. After a failure, a simulated operator resumes, aborts or rolls back, and then
+follows `next:`. The assertions are those of `make real-test`. The command prints one line per run and a summary, and
+exits with 1 if any run failed. The same seed and run number reproduce the same faults.
 """
 
 from __future__ import annotations
@@ -26,89 +26,91 @@ from tests.e2e.real.faults import LAPTOP, Fault, Faults
 from tests.e2e.real.hosts import Machines, say
 from tests.e2e.real.onlookers import informers, unsettled
 from tests.e2e.real.scene import Scene
-from tests.e2e.real.story import Story, draw
+from tests.e2e.real.story import ChaosScenario, generate_scenario
 
 TRIES = 10
-"""Commands until an operator gives up."""
+"""The number of commands after which the operator gives up."""
 HELD, HELD_S = 11, 20.0
-"""The exit code of a cluster that another laptop holds, and how long an operator waits then."""
+"""The exit code when another laptop holds the cluster, and how long the operator then waits."""
 FAILED = "FAILED"
-_ONLY_LOOK = ("status", "check", "plan")
+_READ_ONLY = ("status", "check", "plan")
 """Commands that need no confirmation."""
-_ENDS = {"restored": "restored:", "as before": "aborted:|rolled back:"}
+_OUTCOMES = {"restored": "restored:", "as before": "aborted:|rolled back:"}
 
 
 @dataclass(slots=True)
-class Play:
-    """One story on one cluster. ``codes`` are the commands and how they ended, ``happened`` the faults."""
+class ChaosRun:
+    """One scenario on one cluster. ``codes`` lists the commands with their exit codes, ``happened`` the faults."""
 
     scene: Scene
-    story: Story
+    scenario: ChaosScenario
     folder: Path
     codes: list[str] = field(default_factory=list)
     happened: list[Fault] = field(default_factory=list)
 
     def run(self) -> str:
-        """Plays it and judges; how it ended. Raises AssertionError or LabError if it did not end well."""
+        """Run and verify the scenario, and return the outcome. Raises AssertionError or LabError on failure."""
         faults = Faults(self.scene.real)
-        faults.prepare(self.story.faults)
+        faults.prepare(self.scenario.faults)
         with informers(self.scene.real, self.scene.real.hosts.servers[-1].name) as (informer,):
             try:
-                end = self._until_done(faults)
+                outcome = self._until_done(faults)
             finally:
-                faults.tidy(self.story.faults)
-            if end != "restored":
-                self.scene.ends_as_before()
-                return end
-            self.scene.ends_restored()
+                faults.clean_up(self.scenario.faults)
+            if outcome != "restored":
+                self.scene.assert_as_before()
+                return outcome
+            self.scene.assert_restored()
             # Only a restore with a revision bump reaches clients that never lost their connection.
-            if self.story.strategy == "manual":
+            if self.scenario.strategy == "manual":
                 assert unsettled(informer) == []
-        assert {host.name: it for host in self.scene.real.hosts.servers if (it := self.scene.differs(host.name))} == {}
-        return end
+        assert {
+            host.name: diff for host in self.scene.real.hosts.servers if (diff := self.scene.differs(host.name))
+        } == {}
+        return outcome
 
     def _until_done(self, faults: Faults) -> str:
-        """Types commands as an operator would until one succeeds."""
-        pending = deque(self.story.faults)
-        command = [*map(str, self.scene.restore), "--strategy", self.story.strategy]
+        """Run commands as an operator would, until one succeeds."""
+        pending = deque(self.scenario.faults)
+        command = [*map(str, self.scene.restore), "--strategy", self.scenario.strategy]
         for number in range(TRIES):
-            if number > 1:  # the first answer to a failure comes at once, the next when the hosts are back
+            if number > 1:  # retry at once after the first failure; after later ones, wait for the hosts to return
                 faults.wait()
-            ended = self._command(Laptop(self.folder / str(number), None), command, pending, faults)
+            ended = self._run_command(Laptop(self.folder / str(number), None), command, pending, faults)
             self.codes.append(f"{command[0]} {'killed' if ended is None else ended.code}")
-            say(f"chaos {self.story.number}: {self.codes[-1]}")
+            say(f"chaos {self.scenario.number}: {self.codes[-1]}")
             if ended and ended.code == 0:
-                return next(name for name, words in _ENDS.items() if re.search(words, ended.out + ended.err))
+                return next(name for name, words in _OUTCOMES.items() if re.search(words, ended.out + ended.err))
             if ended and ended.code == HELD:
                 time.sleep(HELD_S)
             else:
-                command = self._next(ended, number)
+                command = self._next_command(ended, number)
         raise AssertionError(f"no end after {TRIES} commands; the last one:\n{ended}")
 
-    def _command(self, laptop: Laptop, words: list[str], pending: deque[Fault], faults: Faults) -> Ended | None:
-        """Runs one command while faults happen. Returns None if one of them was the end of the laptop."""
+    def _run_command(self, laptop: Laptop, words: list[str], pending: deque[Fault], faults: Faults) -> Ended | None:
+        """Run one command while injecting faults. Return None if a fault killed the laptop."""
         with laptop.start(*words) as process:
-            while pending and _reached(process, pending[0]):
+            while pending and _wait_for_fault_time(process, pending[0]):
                 fault = pending.popleft()
                 self.happened.append(fault)
                 if fault.kind == LAPTOP:
                     process.kill()
-                    self.scene.fall_silent()
+                    self.scene.expire_heartbeat()
                     return None
                 faults.begin(fault)
             return process.end()
 
-    def _next(self, ended: Ended | None, number: int) -> list[str]:
-        """What the operator types next: first the way of the story, then what the product names."""
+    def _next_command(self, ended: Ended | None, number: int) -> list[str]:
+        """Return the operator's next command: first the scenario's recovery command, then the product's `next:`."""
         inventory = ["-i", str(self.scene.real.inventory)]
-        told = re.search(r"^next: orchestrator (.*)$", ended.err, re.MULTILINE) if ended else None
-        words = shlex.split(told[1]) if told and number > 0 else [self.story.way, *inventory]
-        needs_name = words[0] not in _ONLY_LOOK and "--confirm" not in words
+        suggested = re.search(r"^next: orchestrator (.*)$", ended.err, re.MULTILINE) if ended else None
+        words = shlex.split(suggested[1]) if suggested and number > 0 else [self.scenario.recovery, *inventory]
+        needs_name = words[0] not in _READ_ONLY and "--confirm" not in words
         return [*words, "--confirm", self.scene.real.machines.name] if needs_name else words
 
 
-def _reached(process: Process, fault: Fault) -> bool:
-    """Waits for the fault's moment; False if the command ends before."""
+def _wait_for_fault_time(process: Process, fault: Fault) -> bool:
+    """Wait until the fault is due. Return False if the command exits first."""
     while process.popen.poll() is None and f" {fault.phase}: " not in process.said:
         time.sleep(0.05)
     moment = time.monotonic() + fault.after_s
@@ -117,41 +119,41 @@ def _reached(process: Process, fault: Fault) -> bool:
     return process.popen.poll() is None
 
 
-def play(story: Story, scene: Scene, seed: int) -> bool:
-    """Play a story, print its line, and return whether it ended well."""
-    folder = scene.real.folder / "runs" / f"{time.strftime('%Y%m%d-%H%M%S')}-chaos-{seed}-{story.number}"
-    say(f"chaos {story.number} on {story.layout.name}: {'; '.join(map(str, story.faults))}")
-    began_s = time.monotonic()
-    one = Play(scene, story, folder)
+def run_scenario(scenario: ChaosScenario, scene: Scene, seed: int) -> bool:
+    """Run a scenario, print its result line, and return whether it passed."""
+    folder = scene.real.folder / "runs" / f"{time.strftime('%Y%m%d-%H%M%S')}-chaos-{seed}-{scenario.number}"
+    say(f"chaos {scenario.number} on {scenario.layout.name}: {'; '.join(map(str, scenario.faults))}")
+    started_s = time.monotonic()
+    chaos_run = ChaosRun(scene, scenario, folder)
     try:
-        end = one.run()
+        end = chaos_run.run()
     except (AssertionError, LabError) as error:
         end = FAILED
-        print(f"chaos {story.number} did not end well, see {folder}: {error}", file=sys.stderr, flush=True)
-    happened = "; ".join(map(str, one.happened)) or "none: it was over before"
-    outcome = f"{end} after {time.monotonic() - began_s:.0f} s"
-    details = f"commands: {', '.join(one.codes)}; faults: {happened}"
-    print(f"run {story.number} on {story.layout.name}: {outcome}; {details}", flush=True)
+        print(f"chaos {scenario.number} did not end well, see {folder}: {error}", file=sys.stderr, flush=True)
+    happened = "; ".join(map(str, chaos_run.happened)) or "none: it was over before"
+    outcome = f"{end} after {time.monotonic() - started_s:.0f} s"
+    details = f"commands: {', '.join(chaos_run.codes)}; faults: {happened}"
+    print(f"run {scenario.number} on {scenario.layout.name}: {outcome}; {details}", flush=True)
     return end != FAILED
 
 
 def main() -> int:
     runs, seed = int(os.environ.get("RUNS") or 30), int(os.environ.get("SEED") or 1)
     failed = []
-    stories = [draw(seed, number, tuple(LAYOUTS.values())) for number in range(1, runs + 1)]
+    scenarios = [generate_scenario(seed, number, tuple(LAYOUTS.values())) for number in range(1, runs + 1)]
     scene = None
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))  # ends the laptop and the faults, and takes the hosts away
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))  # unwinds: stops the laptop and faults, removes the hosts
     try:
         with tempfile.TemporaryDirectory() as folder:
-            for story in sorted(stories, key=lambda it: it.layout.name):  # a new cluster takes minutes
-                if scene is None or scene.real.layout != story.layout:
-                    machines = Machines.from_environment(story.layout.hosts)
-                    scene = Scene(Real(machines, Versions.from_environment(), story.layout))
-                own = Path(folder, str(story.number))
-                (own / "backup").mkdir(parents=True)
-                scene.prepare(Laptop(own / "laptop", None), own / "backup")
-                if not play(story, scene, seed):
-                    failed.append(story.number)
+            for scenario in sorted(scenarios, key=lambda drawn: drawn.layout.name):  # a new cluster takes minutes
+                if scene is None or scene.real.layout != scenario.layout:
+                    machines = Machines.from_environment(scenario.layout.hosts)
+                    scene = Scene(Real(machines, Versions.from_environment(), scenario.layout))
+                run_dir = Path(folder, str(scenario.number))
+                (run_dir / "backup").mkdir(parents=True)
+                scene.prepare(Laptop(run_dir / "laptop", None), run_dir / "backup")
+                if not run_scenario(scenario, scene, seed):
+                    failed.append(scenario.number)
     except LabError as error:
         print(f"error: {error}\nnext: make real-down, then the same again", file=sys.stderr)
         return 1

@@ -1,4 +1,4 @@
-"""The real lab: the cluster on its hosts, and its judges: kubectl and etcdctl, never the product."""
+"""The real lab's cluster. Tests inspect it with kubectl and etcdctl, never with the product."""
 
 from __future__ import annotations
 
@@ -19,12 +19,12 @@ from tests.e2e.lab.commands import LabError, run, wait
 from tests.e2e.lab.hosts import Host
 from tests.e2e.real import hybrid, kubeadm, kublr
 from tests.e2e.real.build import Versions, build, programs
-from tests.e2e.real.hosts import ENDPOINT, PATIENCE_S, Hosts, Machines, say
+from tests.e2e.real.hosts import ENDPOINT, TIMEOUT_S, Hosts, Machines, say
 from tests.e2e.real.images import build_host_image, pod_images
 from tests.e2e.real.layout import Layout
 
 HERE = Path(__file__).parent
-LAYOUTS = {it.name: it for it in (kubeadm.LAYOUT, kublr.LAYOUT, hybrid.LAYOUT, hybrid.APART, hybrid.DOCKER)}
+LAYOUTS = {layout.name: layout for layout in (kubeadm.LAYOUT, kublr.LAYOUT, hybrid.LAYOUT, hybrid.APART, hybrid.DOCKER)}
 _TOOLS = ("kubectl", "kubeadm", "etcdctl", "etcdutl", "informer")
 
 
@@ -38,7 +38,7 @@ class Real:
 
     @classmethod
     def from_environment(cls) -> Real:
-        """What LAYOUT, KUBERNETES, ETCD, REAL and REAL_SUBNET name."""
+        """Return the cluster selected by LAYOUT, KUBERNETES, ETCD, REAL and REAL_SUBNET."""
         name = os.environ.get("LAYOUT") or kubeadm.LAYOUT.name
         if name not in LAYOUTS:
             raise LabError(f"unknown layout: {name} (known: {', '.join(LAYOUTS)})")
@@ -58,13 +58,13 @@ class Real:
         return self.machines.hosts
 
     def api_endpoint(self, host: str) -> str:
-        """ADDRESS:PORT of that host's API server."""
+        """Return ADDRESS:PORT of the host's API server."""
         return f"{self.machines.addresses[host]}:{self.layout.api_port}"
 
-    # -- coming and going
+    # -- start and stop
 
     def up(self) -> None:
-        """Brings the cluster up. One that is current and healthy is left alone."""
+        """Start the cluster. A cluster that is up to date and healthy stays unchanged."""
         run(["sh", str(HERE.parent / "lab" / "engine.sh")])
         if self.is_up():
             return
@@ -73,32 +73,32 @@ class Real:
         images = pod_images(self.versions, built)
         self.down()
         say(f"starting {len(self.hosts.all)} hosts")
-        self.machines.up(lambda host: self._installed(host, built))
+        self.machines.up(lambda host: self._host_binaries(host, built))
         self.layout.bring_up(self.machines, self.versions, images)
-        self._take_credentials()
+        self._fetch_credentials()
         self._write_inventory()
         say("waiting for every API server and every node")
         self.wait_healthy()
-        (self.folder / "recipe").write_text(self._recipe())
+        (self.folder / "recipe").write_text(self._sources_hash())
 
     def down(self) -> None:
-        """Removes everything but what runs have left in the folder, and the caches."""
+        """Remove everything except the logs of past runs and the caches."""
         self.machines.down()
 
     def is_up(self) -> bool:
-        """Whether it is up, made from the present sources, and healthy."""
-        mark = self.folder / "recipe"
-        is_current = mark.exists() and mark.read_text() == self._recipe()
+        """Return whether the cluster is running, healthy and built from the current sources."""
+        marker = self.folder / "recipe"
+        is_current = marker.exists() and marker.read_text() == self._sources_hash()
         return is_current and self.machines.running() and self.is_healthy()
 
-    def _installed(self, host: Host, built: Mapping[str, Path]) -> dict[str, Path]:
-        """What a host has outside of containers, by its path there."""
+    def _host_binaries(self, host: Host, built: Mapping[str, Path]) -> dict[str, Path]:
+        """Return the binaries to install directly on the host, keyed by their path on the host."""
         kubernetes = {f"/usr/bin/{name}": built[name] for name in ("kubelet", "kubeadm", "kubectl")}
         etcd = {f"/usr/local/bin/{name}": built[name] for name in self.layout.etcd_programs}
         return (kubernetes if host in self.hosts.nodes else {}) | (etcd if host in self.hosts.masters else {})
 
-    def _recipe(self) -> str:
-        """A hash of everything that the cluster is made of."""
+    def _sources_hash(self) -> str:
+        """Hash everything that the cluster is built from."""
         sources = [*(HERE / "host").iterdir(), *(HERE / "images").iterdir(), *self.layout.sources]
         sources += [HERE / name for name in ("hosts.py", "cluster.py", "kubeadm.py")]
         parts = [self.layout.name.encode()]
@@ -106,15 +106,18 @@ class Real:
         parts += [path.read_bytes() for path in sorted(sources)]
         return sha256(b"\0".join(parts)).hexdigest()
 
-    def _take_credentials(self) -> None:
-        """The administrator's kubeconfig and a client certificate for etcd, and the tools that use them."""
+    def _fetch_credentials(self) -> None:
+        """Copy the admin kubeconfig and an etcd client certificate to this machine, and link the client tools."""
         server, master = self.hosts.servers[0].name, self.hosts.masters[0].name
         etcd = zip(("etcd-ca.crt", "etcd-client.crt", "etcd-client.key"), self.layout.etcd_client, strict=True)
-        for name, host, path in (("admin.conf", server, self.layout.admin), *((it, master, at) for it, at in etcd)):
+        for name, host, path in (
+            ("admin.conf", server, self.layout.admin),
+            *((file, master, source) for file, source in etcd),
+        ):
             copy = self.folder / name
             copy.touch(mode=0o600)
             content = self.machines.read(host, path)
-            if name == "admin.conf":  # the endpoint's name means nothing on this machine
+            if name == "admin.conf":  # the endpoint's name does not resolve on this machine
                 content = content.replace(ENDPOINT.encode(), self.machines.addresses[server].encode())
             copy.write_bytes(content)
         (self.folder / "bin").mkdir(exist_ok=True)
@@ -132,7 +135,7 @@ class Real:
             "distribution": self.layout.distribution,
             "policies": {"volumes": "none", "workers": {"restart": "services"}},
             "defaults": {"key": "id_ed25519", "known_hosts": ["known_hosts"], "config": "none", "user": "ops"},
-            **{group: {"hosts": {host.name: self._address(host) for host in some}} for group, some in groups.items()},
+            **{group: {"hosts": {host.name: self._address(host) for host in hosts}} for group, hosts in groups.items()},
         }
         self.inventory.write_text(yaml.safe_dump(document, sort_keys=False))
 
@@ -152,21 +155,21 @@ class Real:
         kill = 'for it in /proc/[0-9]*; do [ "$(cat $it/comm)" != etcd ] || kill -9 ${it#/proc/}; done'
         self.machines.shell(host, f"{command} || exit 1; {{ {kill}; }} 2>/dev/null; true")
 
-    # -- the judges
+    # -- inspect
 
     def kubectl(self, *arguments: str, host: str = "", stdin: bytes = b"") -> str:
-        """What kubectl prints, asked of one host's API server, by default the first."""
+        """Run kubectl against one host's API server (by default the first), and return its output."""
         server = f"https://{self.api_endpoint(host or self.hosts.servers[0].name)}"
         command = [str(self.folder / "bin" / "kubectl"), "--kubeconfig", str(self.folder / "admin.conf")]
-        return run([*command, "--server", server, "--request-timeout=30s", *arguments], stdin, within_s=PATIENCE_S)
+        return run([*command, "--server", server, "--request-timeout=30s", *arguments], stdin, within_s=TIMEOUT_S)
 
     def objects(self, kind: str, host: str = "") -> dict[str, dict[str, Any]]:
-        """Every object of a kind by `namespace/name`, as one API server shows it."""
+        """Return every object of a kind by `namespace/name`, as one API server shows it."""
         listed = json.loads(self.kubectl("get", kind, "--all-namespaces", "--output=json", host=host))["items"]
-        return {f"{it['metadata'].get('namespace', '')}/{it['metadata']['name']}": it for it in listed}
+        return {f"{item['metadata'].get('namespace', '')}/{item['metadata']['name']}": item for item in listed}
 
     def etcdctl(self, *arguments: str, host: str = "") -> Any:
-        """The JSON that etcdctl prints, asked of one master's member, by default the first."""
+        """Run etcdctl against one master's member (by default the first), and return its parsed JSON."""
         environment = {
             "ETCDCTL_ENDPOINTS": f"https://{self.machines.addresses[host or self.hosts.masters[0].name]}:2379",
             "ETCDCTL_CACERT": str(self.folder / "etcd-ca.crt"),
@@ -174,25 +177,25 @@ class Real:
             "ETCDCTL_KEY": str(self.folder / "etcd-client.key"),
         }
         command = [str(self.folder / "bin" / "etcdctl"), "--write-out=json", *arguments]
-        return json.loads(run(command, environment=environment, within_s=PATIENCE_S))
+        return json.loads(run(command, environment=environment, within_s=TIMEOUT_S))
 
     def keys(self, prefix: str, host: str = "") -> dict[str, str]:
-        """Every key below a prefix with its value, both base64, by a serializable read of one member's own store."""
-        answer = self.etcdctl("get", "--prefix", "--consistency=s", prefix, host=host)
-        return {pair["key"]: pair.get("value", "") for pair in answer.get("kvs", ())}
+        """Return all keys under a prefix with their values, both base64, by a serializable read from one member."""
+        response = self.etcdctl("get", "--prefix", "--consistency=s", prefix, host=host)
+        return {pair["key"]: pair.get("value", "") for pair in response.get("kvs", ())}
 
     def leader(self) -> str:
-        """The master whose member leads. Raises LabError when none says so."""
+        """Return the master whose member is the leader. Raises LabError if no member claims to be."""
         for master in self.hosts.masters:
-            (answer,) = self.etcdctl("endpoint", "status", host=master.name)
-            if answer["Status"]["leader"] == answer["Status"]["header"]["member_id"]:
+            (response,) = self.etcdctl("endpoint", "status", host=master.name)
+            if response["Status"]["leader"] == response["Status"]["header"]["member_id"]:
                 return master.name
         raise LabError("no member leads")
 
     def ready(self, host: str, within_s: float = 5) -> bool:
-        """Whether that host's API server answers /readyz with ok."""
+        """Return whether /readyz succeeds on the host's API server."""
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-        context.check_hostname, context.verify_mode = False, ssl.CERT_NONE  # the address says who answers
+        context.check_hostname, context.verify_mode = False, ssl.CERT_NONE  # the address identifies the server
         try:
             with closing(
                 http.client.HTTPSConnection(self.api_endpoint(host), timeout=within_s, context=context)
@@ -203,7 +206,7 @@ class Real:
             return False
 
     def is_healthy(self) -> bool:
-        """Every API server and every member answers, and every node is Ready."""
+        """Return whether every API server and member is healthy and every node is Ready."""
         try:
             if not all(self.ready(host.name) for host in self.hosts.servers):
                 return False
@@ -214,22 +217,22 @@ class Real:
             return False
 
     def wait_healthy(self) -> None:
-        wait(self.is_healthy, "healthy cluster", PATIENCE_S)
+        wait(self.is_healthy, "healthy cluster", TIMEOUT_S)
 
-    def wait(self, holds: Callable[[], bool], what: str, within_s: float = PATIENCE_S) -> None:
-        """Waits until it holds. A judge that gets no answer has not seen it hold."""
+    def wait(self, holds: Callable[[], bool], what: str, within_s: float = TIMEOUT_S) -> None:
+        """Wait until the condition holds. A query that fails counts as false."""
 
-        def answered() -> bool:
+        def holds_without_error() -> bool:
             try:
                 return holds()
             except LabError as error:
                 say(f"no answer yet: {str(error).splitlines()[-1]}")
                 return False
 
-        wait(answered, what, within_s)
+        wait(holds_without_error, what, within_s)
 
     def _ready_nodes(self) -> Iterable[str]:
         for node in self.objects("nodes").values():
-            conditions = {it["type"]: it["status"] for it in node["status"]["conditions"]}
+            conditions = {condition["type"]: condition["status"] for condition in node["status"]["conditions"]}
             if conditions.get("Ready") == "True":
                 yield node["metadata"]["name"]

@@ -1,4 +1,4 @@
-"""The real cluster for the tests: brought up once, never skipped."""
+"""Fixtures for the real cluster, which starts once and is never skipped."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from tests.e2e.real.scene import Scene
 
 @pytest.fixture(scope="session")
 def real() -> Iterator[Real]:
-    """The cluster that LAYOUT, KUBERNETES, ETCD, REAL and REAL_SUBNET name. One that was up before stays up."""
+    """The cluster selected by LAYOUT, KUBERNETES, ETCD, REAL and REAL_SUBNET. If it was already up, it stays up."""
     try:
         real = Real.from_environment()
         was_up = real.is_up()
@@ -33,13 +33,13 @@ def laptop(real: Real, tmp_path: Path) -> Laptop:
 
 
 @pytest.fixture(scope="session")
-def stage(real: Real) -> Scene:
-    """The one scene of all tests: its backup is taken once."""
+def shared_scene(real: Real) -> Scene:
+    """The scene that all tests share, so that its backup is taken only once."""
     return Scene(real)
 
 
 @pytest.fixture
-def scene(stage: Scene, laptop: Laptop, tmp_path_factory: pytest.TempPathFactory) -> Scene:
-    """A cluster that has moved on since its backup."""
-    stage.prepare(laptop, tmp_path_factory.mktemp("backup"))
-    return stage
+def scene(shared_scene: Scene, laptop: Laptop, tmp_path_factory: pytest.TempPathFactory) -> Scene:
+    """A cluster that has changed since its backup."""
+    shared_scene.prepare(laptop, tmp_path_factory.mktemp("backup"))
+    return shared_scene

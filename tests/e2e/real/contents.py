@@ -1,4 +1,4 @@
-"""Every object that an API server shows, to compare with what it showed when the backup was taken."""
+"""List every object on an API server, to compare the cluster with its state at backup time."""
 
 from __future__ import annotations
 
@@ -10,30 +10,30 @@ from typing import Any
 from tests.e2e.real.cluster import Real
 
 Contents = Mapping[str, str]
-"""`UID` and a hash of its content by `Kind/namespace/name`."""
+"""Each object's UID and content hash, keyed by `Kind/namespace/name`."""
 BALLAST = "ballast"
 """The label of objects that only make a snapshot large. kubectl takes minutes to print 400 MB of them."""
 _NOT_STORED = {"componentstatuses"}
-_NEVER_STILL = {"events", "events.events.k8s.io"}
+_VOLATILE = {"events", "events.events.k8s.io"}
 _MIRROR = "kubernetes.io/config.mirror"
-"""The annotation of a pod that kubelet shows for a manifest on its host; kubelet makes it anew."""
-_OF_A_SERVER = "apiserver.kubernetes.io/identity"
-"""The label of an API server's own lease, which it makes anew when it starts, from Kubernetes 1.37 on."""
-_ONLY_IDENTITY = {"Node", "Lease", "Endpoints", "EndpointSlice"}
-"""Components rewrite them all the time: only that they are the same objects is asked."""
+"""The annotation of a static pod's mirror pod, which kubelet recreates."""
+_SERVER_IDENTITY = "apiserver.kubernetes.io/identity"
+"""The label of an API server's own lease. From Kubernetes 1.37 on, the server recreates the lease at startup."""
+_UID_ONLY = {"Node", "Lease", "Endpoints", "EndpointSlice"}
+"""Components rewrite these kinds constantly, so only their UIDs are compared."""
 
 
 def contents(real: Real, host: str = "") -> Contents:
-    """Every object of every resource, as one API server shows it, but for what is made anew, and ballast."""
+    """Return every object that one API server lists, except recreated objects and ballast."""
     kinds = set(real.kubectl("api-resources", "--verbs=list", "--output=name", host=host).split())
-    chosen = ",".join(sorted(kinds - _NOT_STORED - _NEVER_STILL))
+    chosen = ",".join(sorted(kinds - _NOT_STORED - _VOLATILE))
     text = real.kubectl("get", chosen, "--all-namespaces", f"--selector=!{BALLAST}", "--output=json", host=host)
     listed = json.loads(text)["items"]
-    return {_key(it): identity(it) for it in listed if not _is_made_anew(it["metadata"])}
+    return {_key(item): identity(item) for item in listed if not _is_recreated(item["metadata"])}
 
 
 def changes(before: Contents, after: Contents) -> list[str]:
-    """What is there too much, missing, or another, one line each."""
+    """Return one line for each added, missing or changed object."""
     return [
         *(f"made since: {key}" for key in sorted(after.keys() - before.keys())),
         *(f"missing: {key}" for key in sorted(before.keys() - after.keys())),
@@ -41,8 +41,8 @@ def changes(before: Contents, after: Contents) -> list[str]:
     ]
 
 
-def _is_made_anew(metadata: Mapping[str, Any]) -> bool:
-    return _MIRROR in metadata.get("annotations", {}) or _OF_A_SERVER in metadata.get("labels", {})
+def _is_recreated(metadata: Mapping[str, Any]) -> bool:
+    return _MIRROR in metadata.get("annotations", {}) or _SERVER_IDENTITY in metadata.get("labels", {})
 
 
 def _key(item: Mapping[str, Any]) -> str:
@@ -51,9 +51,9 @@ def _key(item: Mapping[str, Any]) -> str:
 
 
 def identity(item: Mapping[str, Any]) -> str:
-    """The object's own content: without its status and what the API server notes about it."""
+    """Return the object's UID and a hash of its labels and content, ignoring status and other metadata."""
     uid = str(item["metadata"]["uid"])
-    if item["kind"] in _ONLY_IDENTITY:
+    if item["kind"] in _UID_ONLY:
         return uid
     content = {key: value for key, value in item.items() if key not in ("metadata", "status")}
     content["labels"] = item["metadata"].get("labels", {})

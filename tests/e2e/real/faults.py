@@ -1,4 +1,4 @@
-"""What happens to a cluster's hosts during a run: power cuts, killed programs, cut networks, full disks."""
+"""Faults to inject into hosts during a run: power cuts, killed processes, network partitions and full disks."""
 
 from __future__ import annotations
 
@@ -17,13 +17,13 @@ KILLS = {
     "kill of etcd": "etcd",
     "kill of the API server": "kube-apiserver",
 }
-"""Faults that end a program, and its name as /proc/PID/comm has it."""
+"""The faults that kill a process, each with the process name in /proc/PID/comm."""
 LASTING = (REBOOT, FREEZE, CUT, FULL)
 
 
 @dataclass(frozen=True, slots=True)
 class Fault:
-    """Something that begins ``after_s`` seconds after ``phase`` has begun. ``lasts_s`` is 0 if it does not last."""
+    """A fault that starts ``after_s`` seconds into ``phase``. ``lasts_s`` is 0 for an instantaneous fault."""
 
     kind: str
     host: str
@@ -39,13 +39,13 @@ class Fault:
 
 @dataclass(slots=True)
 class Faults:
-    """Begins faults and ends those that last."""
+    """Injects faults, and ends the lasting ones on a timer."""
 
     real: Real
     _lasting: list[threading.Timer] = field(default_factory=list)
 
     def prepare(self, faults: tuple[Fault, ...]) -> None:
-        """Gives a host whose disk will be full a small one for the files of runs: the real one is this machine's."""
+        """Mount a small state disk on each host whose disk will be filled, because its real disk is this machine's."""
         for fault in faults:
             if fault.kind == FULL:
                 self._shell(fault.host, f"mkdir -p {STATE} && mount -t tmpfs -o size=100m,mode=700 tmpfs {STATE}")
@@ -60,19 +60,19 @@ class Faults:
             self._shell(fault.host, " && ".join(f"ip route add blackhole {half}" for half in self._halves()))
         elif fault.kind == FULL:
             self._shell(fault.host, f"dd if=/dev/zero of={STATE}/filler bs=1M 2>/dev/null; true")
-        else:  # pkill fails if the run has ended that program before
+        else:  # pkill fails if the run has already stopped that process
             self._shell(fault.host, f"pkill -9 -x {KILLS[fault.kind]}; true")
         if fault.lasts_s:
             self._lasting.append(threading.Timer(fault.lasts_s, self._end, (fault,)))
             self._lasting[-1].start()
 
     def wait(self) -> None:
-        """Waits until every fault has ended."""
+        """Wait until every fault has ended."""
         while self._lasting:
             self._lasting.pop().join()
 
-    def tidy(self, faults: tuple[Fault, ...]) -> None:
-        """Takes the small disks away."""
+    def clean_up(self, faults: tuple[Fault, ...]) -> None:
+        """Wait for the faults to end, and unmount the small disks."""
         self.wait()
         for fault in faults:
             if fault.kind == FULL:
@@ -88,7 +88,7 @@ class Faults:
             self._shell(fault.host, f"rm {STATE}/filler")
 
     def _halves(self) -> tuple[str, str]:
-        """The network in two halves, which are more exact than its own route."""
+        """Return the two halves of the subnet. Routes to them are more specific than the subnet's own route."""
         return f"{self.real.machines.subnet}.0/25", f"{self.real.machines.subnet}.128/25"
 
     def _shell(self, host: str, script: str) -> None:

@@ -1,5 +1,4 @@
-"""The hosts of the real lab as containers: brought up, looked into, taken away. Which cluster runs on them is a
-layout's business."""
+"""Start, inspect and remove the containers that are the real lab's hosts. A layout installs the cluster on them."""
 
 from __future__ import annotations
 
@@ -20,36 +19,36 @@ from tests.e2e.real.images import HOST_IMAGE
 
 REPOSITORY = Path(__file__).parents[3]
 ENDPOINT = "cp.lab"
-"""The name under which kubeadm knows the API."""
+"""The host name of kubeadm's control plane endpoint."""
 _NAME = "real"
 _LABEL = "orchestrator.real"
-PATIENCE_S = 600.0
-"""For one step of bringing hosts up, on two cores that others use too."""
+TIMEOUT_S = 600.0
+"""The timeout for one step of starting the hosts, on two shared cores."""
 _INOTIFY = Path("/proc/sys/fs/inotify/max_user_instances")
 _INOTIFY_BEFORE = Path("/run/orchestrator-real.inotify")
 _INOTIFY_WANTED = 1024  # the default, 128 for all of root's processes, is used up by two labs
 _CGROUPS = Path("/sys/fs/cgroup")
 _CPU_WEIGHT = 8
-"""All hosts together against one other process of this machine. By Docker's default it is 1, and the members of a lab
-on a busy machine lose their leader again and again."""
+"""The CPU weight of all hosts together, relative to one other process on this machine. With Docker's default of 1, the
+members repeatedly lose their leader on a busy machine."""
 _VOLUMES = ("/var/lib/containerd", "/var/lib/docker", "/var/lib/kubelet", "/var/lib/etcd", "/mnt/master-pd")
-_began_s = time.monotonic()
+_started_s = time.monotonic()
 
 
 def say(text: str) -> None:
-    """A line of progress, with the seconds since the start."""
-    print(f"real: {time.monotonic() - _began_s:4.0f} s  {text}", file=sys.stderr, flush=True)
+    """Print a progress line with the elapsed seconds."""
+    print(f"real: {time.monotonic() - _started_s:4.0f} s  {text}", file=sys.stderr, flush=True)
 
 
 def _raise_inotify() -> None:
-    """Remembers the machine's own limit, for whoever takes the last lab away."""
-    now = int(_INOTIFY.read_text())
-    if now < _INOTIFY_WANTED:
-        _INOTIFY_BEFORE.write_text(f"{now}\n")
+    """Raise the inotify limit, and save the original value to restore when the last lab is removed."""
+    current = int(_INOTIFY.read_text())
+    if current < _INOTIFY_WANTED:
+        _INOTIFY_BEFORE.write_text(f"{current}\n")
         _INOTIFY.write_text(f"{_INOTIFY_WANTED}\n")
 
 
-def _lower_inotify() -> None:
+def _restore_inotify() -> None:
     others = run(["docker", "ps", "--all", "--quiet", "--filter", f"label={_LABEL}"])
     if not others and _INOTIFY_BEFORE.exists():
         _INOTIFY.write_text(_INOTIFY_BEFORE.read_text())
@@ -58,8 +57,10 @@ def _lower_inotify() -> None:
 
 @dataclass(frozen=True, slots=True)
 class Hosts:
-    """A cluster's hosts by what runs on them: ``masters`` have an etcd member, ``servers`` an API server. By default
-    they are the same."""
+    """A cluster's hosts by role.
+
+    ``masters`` run an etcd member and ``servers`` run an API server. By default they are the same hosts.
+    """
 
     masters: tuple[Host, ...] = (Host("master-1", 11), Host("master-2", 12), Host("master-3", 13))
     servers: tuple[Host, ...] = masters
@@ -67,18 +68,18 @@ class Hosts:
 
     @classmethod
     def stacked(cls, count: int) -> Hosts:
-        """That many masters, each with an API server, and a worker."""
+        """Return ``count`` masters, each with an API server, and one worker."""
         masters = tuple(Host(f"master-{number}", 10 + number) for number in range(1, count + 1))
         return cls(masters, masters)
 
     @property
     def control(self) -> tuple[Host, ...]:
-        """All that a restore stops."""
+        """The hosts that a restore stops."""
         return tuple(dict.fromkeys(self.masters + self.servers))
 
     @property
     def nodes(self) -> tuple[Host, ...]:
-        """All that have a kubelet."""
+        """The hosts that run a kubelet."""
         return self.servers + self.workers
 
     @property
@@ -88,7 +89,7 @@ class Hosts:
 
 @dataclass(frozen=True, slots=True)
 class Machines:
-    """``name`` begins the containers' names, ``subnet`` is the first three numbers of their addresses."""
+    """The hosts' containers. ``name`` prefixes their names, and ``subnet`` is the first three octets of their IPs."""
 
     name: str = _NAME
     subnet: str = "172.30.87"
@@ -96,12 +97,12 @@ class Machines:
 
     @classmethod
     def from_environment(cls, hosts: Hosts) -> Machines:
-        """Those that REAL and REAL_SUBNET name."""
+        """Return the machines selected by REAL and REAL_SUBNET."""
         return cls(os.environ.get("REAL", _NAME), os.environ.get("REAL_SUBNET", "172.30.87"), hosts)
 
     @property
     def folder(self) -> Path:
-        """Keys, certificates, the inventory and what runs have left, for the owner alone."""
+        """The directory for keys, certificates, the inventory and run logs. Only its owner can read it."""
         base = REPOSITORY / ".real"
         return base if self.name == _NAME else base / self.name
 
@@ -112,29 +113,29 @@ class Machines:
     def container(self, host: str) -> str:
         return f"{self.name}-{host}"
 
-    # -- coming and going
+    # -- start and stop
 
     def up(self, programs: Callable[[Host], Mapping[str, Path]]) -> None:
-        """Starts every host with its keys and its programs, which are named by their path there."""
+        """Start every host with its keys and binaries. ``programs`` maps paths on a host to local binaries."""
         _raise_inotify()
         self.folder.mkdir(mode=0o700, parents=True, exist_ok=True)
         keys = Keys(host_keys={host.name: asyncssh.generate_private_key("ssh-ed25519") for host in self.hosts.all})
         keys.write(self.folder, self.addresses)
-        self._weigh()
+        self._set_cpu_weight()
         bridge = f"com.docker.network.bridge.name=br-{self.name}"
         run(["docker", "network", "create", "--subnet", f"{self.subnet}.0/24", "--opt", bridge, self.name])
         each(self.hosts.all, lambda host: self._create(host, keys, programs(host)))
         each(self.hosts.all, lambda host: self._wait_booted(host.name))
 
     def down(self) -> None:
-        """Removes containers with their volumes, the network and the keys. What runs have left stays."""
+        """Remove the containers, their volumes, the network and the keys. Keep the logs of past runs."""
         label = f"label={_LABEL}={self.name}"
         containers = run(["docker", "ps", "--all", "--quiet", "--filter", label]).split()
         if containers:
             run(["docker", "rm", "--force", "--volumes", *containers])
         if self.name in run(["docker", "network", "ls", "--format", "{{.Name}}"]).split():
             run(["docker", "network", "rm", self.name])
-        _lower_inotify()
+        _restore_inotify()
         for group in _CGROUPS.glob(f"*/{self.cgroup}"):
             group.rmdir()
         shutil.rmtree(self.folder / "bin", ignore_errors=True)
@@ -164,23 +165,23 @@ class Machines:
 
     def _wait_booted(self, host: str) -> None:
         ready = ["systemctl", "is-active", "--quiet", "real-host.service", "ssh.service"]
-        wait(lambda: self.succeeds(host, ready), f"systemd on {host}", PATIENCE_S)
+        wait(lambda: self.succeeds(host, ready), f"systemd on {host}", TIMEOUT_S)
 
     @property
     def cgroup(self) -> str:
-        """The group that the containers' groups lie in, in each of the machine's controllers (cgroup v1)."""
+        """The parent cgroup of the containers, in each of this machine's controllers (cgroup v1)."""
         return f"orchestrator-{self.name}"
 
-    def _weigh(self) -> None:
+    def _set_cpu_weight(self) -> None:
         shares = _CGROUPS / "cpu" / self.cgroup / "cpu.shares"
         if shares.parent.parent.is_dir():
             shares.parent.mkdir(exist_ok=True)
             shares.write_text(f"{1024 * _CPU_WEIGHT}\n")
 
-    # -- looking and touching
+    # -- inspect and modify
 
-    def exec(self, host: str, argv: Iterable[str], stdin: bytes = b"", within_s: float = PATIENCE_S) -> str:
-        """Runs a command as root; its standard output. Raises LabError when it fails."""
+    def exec(self, host: str, argv: Iterable[str], stdin: bytes = b"", within_s: float = TIMEOUT_S) -> str:
+        """Run a command as root and return its standard output. Raises LabError if it fails."""
         return run(["docker", "exec", "-i", self.container(host), *argv], stdin, within_s=within_s)
 
     def shell(self, host: str, script: str, stdin: bytes = b"") -> str:
@@ -194,20 +195,20 @@ class Machines:
         return self.exec(host, ["cat", path]).encode()
 
     def succeeds(self, host: str, argv: Iterable[str]) -> bool:
-        done = subprocess.run(["docker", "exec", self.container(host), *argv], capture_output=True, check=False)
-        return done.returncode == 0
+        result = subprocess.run(["docker", "exec", self.container(host), *argv], capture_output=True, check=False)
+        return result.returncode == 0
 
     def running(self) -> bool:
-        """Whether the container of every host runs."""
+        """Return whether every host's container is running."""
         names = run(["docker", "ps", "--format", "{{.Names}}"]).split()
         return all(self.container(host.name) in names for host in self.hosts.all)
 
     def kill(self, host: str) -> None:
-        """Takes the power away."""
+        """Cut the host's power."""
         run(["docker", "kill", self.container(host)])
 
     def wake(self, host: str) -> None:
-        """Gives it back, or ends a pause."""
+        """Power on or unpause the host, and wait until it has booted."""
         subprocess.run(["docker", "unpause", self.container(host)], capture_output=True, check=False)
         run(["docker", "start", self.container(host)])
         self._wait_booted(host)

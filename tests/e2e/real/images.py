@@ -1,4 +1,4 @@
-"""The images of the real lab: a host's, and those that its pods run, as one archive for `ctr images import`."""
+"""Build the real lab's images: the host image, and the pod images as one archive for `ctr images import`."""
 
 from __future__ import annotations
 
@@ -19,18 +19,18 @@ HOST_IMAGE = "real-host"
 _CONTROL_PLANE = ("kube-apiserver", "kube-controller-manager", "kube-scheduler")
 _CONTENTS = {"control-plane": _CONTROL_PLANE, "etcd": ("etcd", "etcdctl", "etcdutl"), "pause": ("pause",)}
 _LOADER = Path("/lib64/ld-linux-x86-64.so.2")
-"""What conda-forge's static programs ask the kernel for, though they need no library."""
-SANDBOX = "registry.k8s.io/pause:3.10"  # what containerd's configuration names, whatever kubeadm wants
+"""The ELF interpreter that conda-forge's static binaries request, although they need no library."""
+SANDBOX = "registry.k8s.io/pause:3.10"  # containerd's configuration uses this one, whichever kubeadm lists
 
 
 def build_host_image() -> None:
-    """The machine that kubelet finds: Debian with systemd, OpenSSH and containerd."""
+    """Build the host image: Debian with systemd, OpenSSH and containerd."""
     run(["sh", str(LAB_FILES / "image.sh"), "host"])
     run(["docker", "build", "--network", "host", "-t", HOST_IMAGE, str(HERE / "host")])
 
 
 def pod_images(versions: Versions, programs: Mapping[str, Path]) -> Path:
-    """An archive with every image that kubeadm wants for these versions, under the names that it gives them."""
+    """Return an archive of every image that kubeadm needs for these versions, tagged as kubeadm expects."""
     recipes = sorted((HERE / "images").iterdir())
     parts = [str(path).encode() for path in programs.values()] + [path.read_bytes() for path in recipes]
     archive = CACHE / f"images-{sha256(b''.join(parts)).hexdigest()[:12]}.tar"
@@ -38,7 +38,7 @@ def pod_images(versions: Versions, programs: Mapping[str, Path]) -> Path:
         return archive
     print("real: building the pods' images", file=sys.stderr, flush=True)
     with tempfile.TemporaryDirectory() as folder:
-        _fill(Path(folder), programs)
+        _write_build_contexts(Path(folder), programs)
         tags = _build(Path(folder), image_names(versions, programs["kubeadm"]))
     part = archive.with_suffix(f".{os.getpid()}.part")
     run(["docker", "save", "--output", str(part), *tags])
@@ -48,14 +48,14 @@ def pod_images(versions: Versions, programs: Mapping[str, Path]) -> Path:
 
 
 def image_names(versions: Versions, kubeadm: Path) -> tuple[str, ...]:
-    """What this kubeadm would pull, but for CoreDNS, which the lab does without."""
+    """Return the images that this kubeadm would pull, except CoreDNS and kube-proxy, which the lab does not run."""
     listed = run([str(kubeadm), "config", "images", "list", "--kubernetes-version", f"v{versions.kubernetes}"])
     names = [line for line in listed.split() if "/" in line and "coredns" not in line and "kube-proxy" not in line]
     return tuple(dict.fromkeys([*names, SANDBOX]))
 
 
-def _fill(folder: Path, programs: Mapping[str, Path]) -> None:
-    """For each recipe a folder with the image's files."""
+def _write_build_contexts(folder: Path, programs: Mapping[str, Path]) -> None:
+    """Create a build context with the image's files for each Dockerfile."""
     for recipe, names in _CONTENTS.items():
         target = folder / recipe / "usr" / "local" / "bin"
         target.mkdir(parents=True)
@@ -69,7 +69,7 @@ def _fill(folder: Path, programs: Mapping[str, Path]) -> None:
 
 
 def _build(folder: Path, names: tuple[str, ...]) -> tuple[str, ...]:
-    """Builds each recipe once, and gives it every name that asks for it."""
+    """Build each Dockerfile once, and tag the image with all of its names."""
     built: dict[str, str] = {}
     for name in names:
         kind = name.rpartition("/")[2].partition(":")[0]

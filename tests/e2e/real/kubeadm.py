@@ -11,7 +11,7 @@ import yaml
 from tests.e2e.lab.commands import each, wait
 from tests.e2e.lab.hosts import Host
 from tests.e2e.real.build import Versions
-from tests.e2e.real.hosts import ENDPOINT, PATIENCE_S, Machines, say
+from tests.e2e.real.hosts import ENDPOINT, TIMEOUT_S, Machines, say
 from tests.e2e.real.layout import Layout
 
 ADMIN = "/etc/kubernetes/admin.conf"
@@ -19,19 +19,19 @@ _SOCKET = "unix:///run/containerd/containerd.sock"
 _CONFIG = "/root/kubeadm.yaml"
 _API = "kubeadm.k8s.io/v1beta4"
 _ETCD_ARGUMENTS = [{"name": "heartbeat-interval", "value": "250"}, {"name": "election-timeout", "value": "2500"}]
-"""More than etcd's defaults: three members share two processors here with all the rest."""
+"""Higher than etcd's defaults, because three members share two cores with everything else."""
 _TIMEOUTS = dict.fromkeys(
     ("controlPlaneComponentHealthCheck", "kubeletHealthCheck", "etcdAPICall", "tlsBootstrap", "discovery"), "8m0s"
 )
 
 
 def bring_up(machines: Machines, versions: Versions, images: Path) -> None:
-    """From booted hosts to a cluster whose nodes have joined."""
+    """Install the cluster on booted hosts, and join all nodes."""
     join_nodes(machines, versions, images, {"local": {"extraArgs": _ETCD_ARGUMENTS}})
 
 
 def join_nodes(machines: Machines, versions: Versions, images: Path, etcd: dict[str, Any]) -> None:
-    """Makes a cluster of all hosts with a kubelet. ``etcd`` is that part of kubeadm's ClusterConfiguration."""
+    """Join all hosts with a kubelet into a cluster. ``etcd`` is the etcd section of the ClusterConfiguration."""
     hosts = machines.hosts
     say("importing the pods' images on every host")
     each(hosts.nodes, lambda host: import_images(machines, host, images))
@@ -39,7 +39,7 @@ def join_nodes(machines: Machines, versions: Versions, images: Path, etcd: dict[
     first, *others = hosts.servers
     say(f"kubeadm init on {first.name}")
     join.run(first, "init", "--upload-certs", "--skip-phases=addon")
-    # One after the other: etcd takes one learner at a time.
+    # Join sequentially, because etcd accepts only one learner at a time.
     for host in others:
         say(f"kubeadm join on {host.name}")
         join.run(host, "join")
@@ -50,20 +50,20 @@ def join_nodes(machines: Machines, versions: Versions, images: Path, etcd: dict[
 
 def import_images(machines: Machines, host: Host, images: Path) -> None:
     ready = ["ctr", "version"]
-    wait(lambda: machines.succeeds(host.name, ready), f"containerd on {host.name}", PATIENCE_S)
+    wait(lambda: machines.succeeds(host.name, ready), f"containerd on {host.name}", TIMEOUT_S)
     load = ["ctr", "-n", "k8s.io", "images", "import", "-"]
     machines.exec(host.name, load, images.read_bytes())
 
 
 def _use_own_api(machines: Machines, host: Host) -> None:
-    """A master reaches the API at its own API server, as behind a balancer: no host depends on the first."""
-    own = machines.addresses[host.name]
-    line = f"s/^.*[[:space:]]{ENDPOINT}$/{own} {ENDPOINT}/"
+    """Point the endpoint at the master's own API server, so no master depends on the first, as with a balancer."""
+    address = machines.addresses[host.name]
+    line = f"s/^.*[[:space:]]{ENDPOINT}$/{address} {ENDPOINT}/"
     machines.shell(host.name, f"sed '{line}' /etc/hosts >/tmp/hosts && cat /tmp/hosts >/etc/hosts && rm /tmp/hosts")
 
 
 def kubelet_configuration(versions: Versions) -> dict[str, Any]:
-    """What kubelet needs to run in a container without CAP_SYS_RESOURCE, on a disk that others fill."""
+    """Return the settings that let kubelet run in a container without CAP_SYS_RESOURCE, on a shared disk."""
     configuration = {
         "apiVersion": "kubelet.config.k8s.io/v1beta1",
         "kind": "KubeletConfiguration",
@@ -80,7 +80,7 @@ def kubelet_configuration(versions: Versions) -> dict[str, Any]:
 
 
 class _Join:
-    """The documents of kubeadm, with one token and one certificate key for all hosts."""
+    """Runs `kubeadm init` and `kubeadm join` with one token and one certificate key for all hosts."""
 
     def __init__(self, machines: Machines, versions: Versions, etcd: dict[str, Any]) -> None:
         self._machines, self._versions, self._etcd = machines, versions, etcd

@@ -1,4 +1,4 @@
-"""What a real cluster is like: its hosts, where its files are, and how it comes up."""
+"""The description of a real cluster: its hosts, its file locations, and how it is installed."""
 
 from __future__ import annotations
 
@@ -14,11 +14,15 @@ from tests.e2e.real.hosts import Hosts, Machines
 class Layout:
     """One way to build a cluster.
 
-    ``distribution`` is the inventory's; ``bring_up`` makes a cluster of booted hosts, with an archive of the pods'
-    images; ``data`` is etcd's data directory; ``admin`` is the administrator's kubeconfig on the first API server's
-    host; ``etcd_client`` are the files on each master that a client of etcd needs: CA, certificate, key. If etcd
-    is a unit, ``etcd_programs`` are bound into /usr/local/bin on masters. ``starts_with`` is the program that always
-    starts before the rest of the control plane. ``sources`` are files that only this layout uses.
+    Attributes:
+        distribution: The inventory's `distribution`.
+        bring_up: Installs the cluster on booted hosts, given an archive of the pod images.
+        data: etcd's data directory.
+        admin: The admin kubeconfig on the first API server's host.
+        etcd_client: The CA, certificate and key for etcd clients on each master.
+        etcd_programs: The binaries to mount into /usr/local/bin on the masters, if etcd is a systemd unit.
+        starts_with: The process that always starts before the rest of the control plane.
+        sources: The files that only this layout uses.
     """
 
     name: str

@@ -18,8 +18,8 @@ MANIFESTS = Path(__file__).parent / "manifests"
 NAME = "shop-1"
 """The cluster's name in its kubeconfig."""
 START_S = 120.0
-"""Two busy cores need a quarter of that."""
-_NOT_STORED, _NEVER_STILL = {"componentstatuses"}, {"events", "events.events.k8s.io", "leases.coordination.k8s.io"}
+"""Startup takes about a quarter of this on two busy cores."""
+_NOT_STORED, _VOLATILE = {"componentstatuses"}, {"events", "events.events.k8s.io", "leases.coordination.k8s.io"}
 _CONFIG = """apiVersion: v1
 kind: Config
 current-context: admin
@@ -42,7 +42,7 @@ users:
 
 
 class ControlPlane:
-    """A cluster without nodes: its API is complete, and its controllers work. Use it as a context."""
+    """A context manager that runs a cluster with a complete API and working controllers, but no nodes."""
 
     def __init__(self, folder: Path, programs: Mapping[str, Path], *api_options: str) -> None:
         self.folder, self.programs, self._api_options = folder, programs, api_options
@@ -53,11 +53,11 @@ class ControlPlane:
     def __enter__(self) -> ControlPlane:
         pki = self.folder / "pki"
         pki.mkdir()
-        authority = Authority.new("kubernetes")
-        (pki / "ca.crt").write_bytes(authority.pem)
-        authority.issue(pki / "server", ["127.0.0.1", "localhost"])
-        authority.issue(pki / "accounts", ["accounts"])
-        authority.issue(pki / "admin", ["admin"])
+        ca = Authority.new("kubernetes")
+        (pki / "ca.crt").write_bytes(ca.pem)
+        ca.issue(pki / "server", ["127.0.0.1", "localhost"])
+        ca.issue(pki / "accounts", ["accounts"])
+        ca.issue(pki / "admin", ["admin"])
         self.kubeconfig.write_text(_CONFIG.format(name=NAME, pki=pki, port=self.port))
         try:
             self._start_etcd()
@@ -126,8 +126,8 @@ class ControlPlane:
             self._processes.append(subprocess.Popen(argv, stdin=subprocess.DEVNULL, stdout=log, stderr=log))
 
     def _wait(self, what: str, is_true: Callable[[], bool]) -> None:
-        until = time.monotonic() + START_S
-        while time.monotonic() < until:
+        deadline = time.monotonic() + START_S
+        while time.monotonic() < deadline:
             if any(process.poll() is not None for process in self._processes):
                 break
             with contextlib.suppress(subprocess.CalledProcessError):
@@ -138,7 +138,7 @@ class ControlPlane:
         raise RuntimeError(f"the control plane is not ready, {what} is missing:\n{logs}")
 
     def kubectl(self, *words: str, stdin: str = "") -> str:
-        """What kubectl prints. Raises CalledProcessError, with its errors as a note."""
+        """Run kubectl and return its output. Raises CalledProcessError, with stderr attached as a note."""
         argv = [str(self.programs["kubectl"]), f"--kubeconfig={self.kubeconfig}", *words]
         ended = subprocess.run(argv, input=stdin, capture_output=True, text=True, check=False)
         if ended.returncode:
@@ -147,7 +147,7 @@ class ControlPlane:
             raise error
         return ended.stdout
 
-    def open_shop(self) -> None:
+    def create_shop(self) -> None:
         """Create the namespace `shop` and its objects."""
         self.kubectl("apply", "--server-side", "--force-conflicts", f"--filename={MANIFESTS}/shop.yml")
         self.kubectl("wait", "--for=condition=Established", "crd/widgets.example.com")
@@ -155,14 +155,14 @@ class ControlPlane:
         self.wait_for_shop()
 
     def wait_for_shop(self) -> None:
-        """Wait until the controllers have done their part: the volume is bound, and what they create is there."""
+        """Wait until the controllers have bound the volume and created their objects."""
         self.kubectl("wait", "--for=jsonpath={.status.phase}=Bound", "pvc/data", "--namespace=shop", "--timeout=90s")
         self._wait("what controllers create", self._has_generated_objects)
 
     def _has_generated_objects(self) -> bool:
         self.kubectl("get", "apiservice/v1.example.com", "endpoints/web", "endpoints/peers", "--namespace=shop")
         names = self.kubectl("get", "replicasets,controllerrevisions", "--namespace=shop", "--output=name")
-        return len(names.split()) >= 4  # one of shop.yml, and one each of its Deployment, StatefulSet, DaemonSet
+        return len(names.split()) >= 4  # one from shop.yml, and one each for its Deployment, StatefulSet and DaemonSet
 
     def snapshot(self, path: Path) -> Path:
         """Save a snapshot of etcd."""
@@ -172,8 +172,10 @@ class ControlPlane:
         return path
 
     def objects(self) -> dict[str, dict[str, Any]]:
-        """Every object as the API shows it, by `Kind/namespace/name`; without events and leases."""
+        """Return every object except events and leases, as the API shows it, keyed by `Kind/namespace/name`."""
         names = self.kubectl("api-resources", "--verbs=list", "--output=name").split()
-        chosen = ",".join(sorted({*names} - _NOT_STORED - _NEVER_STILL))
+        chosen = ",".join(sorted({*names} - _NOT_STORED - _VOLATILE))
         items = json.loads(self.kubectl("get", chosen, "--all-namespaces", "--output=json"))["items"]
-        return {f"{it['kind']}/{it['metadata'].get('namespace', '')}/{it['metadata']['name']}": it for it in items}
+        return {
+            f"{item['kind']}/{item['metadata'].get('namespace', '')}/{item['metadata']['name']}": item for item in items
+        }

@@ -1,4 +1,4 @@
-"""Who looks on while a run goes by: the probe of every API server and process, and client-go informers."""
+"""Observers of a run: a probe of every API server and control plane process, and client-go informers."""
 
 from __future__ import annotations
 
@@ -17,18 +17,18 @@ from pathlib import Path
 from tests.e2e.lab.commands import LabError, run, wait
 from tests.e2e.lab.hosts import Host
 from tests.e2e.real.cluster import Real
-from tests.e2e.real.hosts import PATIENCE_S, REPOSITORY
+from tests.e2e.real.hosts import REPOSITORY, TIMEOUT_S
 from tests.e2e.real.outage import CONTROL_PLANE, Summary, read
 from tests.e2e.real.probe import Processes
 
 AGREES_WITHIN_S = 300.0
-"""For a client on a busy machine. client-go's longest pause between tries is 30 s, and up to twice that; a client that
-knows nothing of the restore never agrees."""
+"""How long an informer may take to converge on a busy machine. client-go's longest backoff is 30 s, and up to twice
+that with jitter. A client that has not noticed the restore never converges."""
 
 
 @dataclass(slots=True)
 class Probe:
-    """``folder`` keeps its log and summary; ``summary`` is there once it has ended."""
+    """A probe whose log and summary are stored in ``folder``. ``summary`` is set once the probe has stopped."""
 
     folder: Path
     summary: Summary | None = None
@@ -36,19 +36,19 @@ class Probe:
 
 @contextmanager
 def probe(real: Real, name: str) -> Iterator[Probe]:
-    """Probes for the time of the block."""
+    """Run the probe for the duration of the block."""
     folder = real.folder / "runs" / f"{time.strftime('%Y%m%d-%H%M%S')}-{name}"
     folder.mkdir(parents=True)
     hosts = [
         f"{host.name}={real.api_endpoint(host.name) if host in real.hosts.servers else ''}:{pid}"
-        for pid, host in _first_pids(real).items()
+        for pid, host in _hosts_by_init_pid(real).items()
     ]
     log = folder / "probe.jsonl"
     command = [sys.executable, "-m", "tests.e2e.real.probe", str(log), *hosts]
     process = subprocess.Popen(command, cwd=REPOSITORY)
     probe = Probe(folder)
     try:
-        wait(lambda: log.exists() and '"found"' in log.read_text(), "first look of the probe", PATIENCE_S)
+        wait(lambda: log.exists() and '"found"' in log.read_text(), "first scan by the probe", TIMEOUT_S)
         yield probe
     finally:
         process.terminate()
@@ -59,30 +59,32 @@ def probe(real: Real, name: str) -> Iterator[Probe]:
         print(probe.summary.text(), file=sys.stderr, flush=True)
 
 
-def _first_pids(real: Real) -> dict[int, Host]:
-    """The hosts of the control plane by their first process on this machine."""
+def _hosts_by_init_pid(real: Real) -> dict[int, Host]:
+    """Return the control plane hosts, keyed by the PID that their init process has on this machine."""
     inspect = ["docker", "inspect", "--format", "{{.State.Pid}}"]
     return {int(run([*inspect, real.machines.container(host.name)])): host for host in real.hosts.control}
 
 
 def outlived(real: Real) -> list[str]:
-    """Processes of the control plane that began before what starts it on their host, or before any: they knew another
-    etcd."""
+    """Return the control plane processes that survived from before the restore.
+
+    These are older than the layout's ``starts_with`` process on their host or, if the host has none, on every host.
+    """
     first = real.layout.starts_with
-    roots = {pid: host.name for pid, host in _first_pids(real).items()}
-    seen = Processes(roots, (first, *CONTROL_PLANE)).look()
-    starts = {it.host: int(it.start) for it in seen if it.program == first}
+    roots = {pid: host.name for pid, host in _hosts_by_init_pid(real).items()}
+    processes = Processes(roots, (first, *CONTROL_PLANE)).look()
+    starts = {process.host: int(process.start) for process in processes if process.program == first}
     earliest = min(starts.values(), default=0)
     return [
-        f"{it.program} {it.pid} on {it.host}"
-        for it in sorted(seen)
-        if it.program in CONTROL_PLANE and int(it.start) < starts.get(it.host, earliest)
+        f"{process.program} {process.pid} on {process.host}"
+        for process in sorted(processes)
+        if process.program in CONTROL_PLANE and int(process.start) < starts.get(process.host, earliest)
     ]
 
 
 @dataclass(slots=True)
 class Informer:
-    """A client-go informer against one master's API server. A stopped one neither reads nor answers."""
+    """A client-go informer that watches one API server. While stopped, it neither reads events nor responds."""
 
     real: Real
     host: str
@@ -104,14 +106,14 @@ class Informer:
             self._process.communicate()
 
     def stop(self) -> None:
-        """SIGSTOP: a client whose network stalls, or that sleeps."""
+        """Send SIGSTOP, to simulate a client that is suspended or whose network stalls."""
         self._signal(signal.SIGSTOP)
 
-    def go_on(self) -> None:
+    def resume(self) -> None:
         self._signal(signal.SIGCONT)
 
-    def holds(self) -> dict[str, dict[str, str]]:
-        """`UID RESOURCE_VERSION` of every object in its stores, by kind and `namespace/name`."""
+    def cached_objects(self) -> dict[str, dict[str, str]]:
+        """Return `UID RESOURCE_VERSION` of every cached object, by kind and `namespace/name`."""
         process = self._process
         assert process and process.stdin and process.stdout
         process.stdin.write(b"\n")
@@ -129,14 +131,14 @@ class Informer:
 
 @contextmanager
 def informers(real: Real, *hosts: str) -> Iterator[list[Informer]]:
-    """One informer against each of these masters, filled."""
+    """Start one informer against each of the hosts, and wait until their caches are filled."""
     (real.folder / "runs").mkdir(parents=True, exist_ok=True)
     started = [Informer(real, host) for host in hosts]
     try:
         for informer in started:
             informer.start()
         for informer in started:
-            informer.holds()
+            informer.cached_objects()
         yield started
     finally:
         for informer in started:
@@ -144,33 +146,35 @@ def informers(real: Real, *hosts: str) -> Iterator[list[Informer]]:
 
 
 def stored(real: Real, kind: str, host: str) -> dict[str, str]:
-    """The revision in which etcd last wrote each object of a kind, by `namespace/name`: its resourceVersion."""
+    """Return the resourceVersion (etcd's mod revision) of each object of a kind, by `namespace/name`."""
     prefix = f"/registry/{kind.rpartition('/')[2]}/"
     pairs = real.etcdctl("get", "--prefix", "--keys-only", prefix, host=host).get("kvs", ())
     return {b64decode(pair["key"]).decode().removeprefix(prefix): str(pair["mod_revision"]) for pair in pairs}
 
 
 def differences(real: Real, informer: Informer, host: str = "") -> list[str]:
-    """What an informer shows otherwise than etcd holds it: ghosts, missing objects and old ones."""
-    found = []
-    for kind, objects in informer.holds().items():
-        held, there = {key: it.split()[-1] for key, it in objects.items()}, stored(real, kind, host)
-        found += [f"ghost {kind} {key}" for key in sorted(held.keys() - there.keys())]
-        found += [f"missing {kind} {key}" for key in sorted(there.keys() - held.keys())]
-        found += [f"old {kind} {key}" for key in sorted(held.keys() & there.keys()) if held[key] != there[key]]
-    return found
+    """Return how the informer's cache differs from etcd: deleted, missing and outdated objects."""
+    mismatches = []
+    for kind, objects in informer.cached_objects().items():
+        cached, in_etcd = {key: entry.split()[-1] for key, entry in objects.items()}, stored(real, kind, host)
+        mismatches += [f"ghost {kind} {key}" for key in sorted(cached.keys() - in_etcd.keys())]
+        mismatches += [f"missing {kind} {key}" for key in sorted(in_etcd.keys() - cached.keys())]
+        mismatches += [
+            f"old {kind} {key}" for key in sorted(cached.keys() & in_etcd.keys()) if cached[key] != in_etcd[key]
+        ]
+    return mismatches
 
 
 def unsettled(informer: Informer) -> list[str]:
-    """What an informer shows otherwise than etcd holds it, after it had time to find out."""
-    found = ["never compared"]
+    """Wait for the informer's cache to match etcd, and return the differences that remain on timeout."""
+    mismatches = ["never compared"]
 
     def agrees() -> bool:
-        found[:] = differences(informer.real, informer)
-        return not found
+        mismatches[:] = differences(informer.real, informer)
+        return not mismatches
 
     try:
         informer.real.wait(agrees, f"informer on {informer.host} that shows what etcd holds", AGREES_WITHIN_S)
     except LabError:
-        return found
+        return mismatches
     return []

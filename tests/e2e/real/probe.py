@@ -1,10 +1,11 @@
-"""What an onlooker sees during a run: each API server's /readyz, and every process of the control plane, ten times a
-second. `python -m tests.e2e.real.probe LOG NAME=ADDRESS:PORT:PID...` writes one line of JSON for each sample and each
-change until SIGTERM; PID is the first process of the host's container, on this machine, and ADDRESS:PORT is empty
-where no API server is.
+"""Sample each API server's /readyz and every control plane process, ten times a second.
 
-Each question is a connection of its own, as from a balancer's health check. Processes are read from this machine's
-/proc: a container's are the descendants of its first one.
+`python -m tests.e2e.real.probe LOG NAME=ADDRESS:PORT:PID...` writes one JSON line per sample and per process change
+until SIGTERM. PID is the container's init process as this machine sees it. ADDRESS:PORT is empty for a host without an
+API server.
+
+Each request opens a new connection, like a load balancer's health check. Processes are read from this machine's /proc,
+where a container's processes are the descendants of its init process.
 """
 
 from __future__ import annotations
@@ -24,15 +25,15 @@ from typing import IO, Any
 from tests.e2e.real.outage import CONTROL_PLANE
 
 PERIOD_S = 0.1
-PATIENCE_S = 2.0
+TIMEOUT_S = 2.0
 PROGRAMS = (*CONTROL_PLANE, "kubelet")
 _SETTLED_S = 20.0
-"""A process older than that is taken to keep its program; reading all of them each time would load the machine."""
+"""Older processes are assumed to keep their name. Rereading all of them in each scan would load the machine."""
 _PROC = Path("/proc")
 
 
 class Log:
-    """Lines of JSON with the time; several threads write."""
+    """A thread-safe log of timestamped JSON lines."""
 
     def __init__(self, file: IO[str]) -> None:
         self._file, self._lock = file, threading.Lock()
@@ -44,11 +45,11 @@ class Log:
             self._file.flush()
 
 
-def ask(address: str) -> str:
-    """What /readyz answers: `ok`, an HTTP status, or the kind of error."""
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)  # the default one loads all authorities: half a core a master
-    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE  # the address says who answers
-    connection = HTTPSConnection(address, timeout=PATIENCE_S, context=context)
+def query_readyz(address: str) -> str:
+    """Query /readyz, and return `ok`, the HTTP status, or the name of the exception."""
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)  # the default context loads all CAs: half a core per master
+    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE  # the address identifies the server
+    connection = HTTPSConnection(address, timeout=TIMEOUT_S, context=context)
     try:
         connection.request("GET", "/readyz")
         status = connection.getresponse().status
@@ -60,7 +61,7 @@ def ask(address: str) -> str:
 
 
 @dataclass(frozen=True, slots=True, order=True)
-class Seen:
+class ObservedProcess:
     """One process of the control plane."""
 
     host: str
@@ -71,13 +72,13 @@ class Seen:
 
 @dataclass(slots=True)
 class Processes:
-    """Looks for the control plane's processes. ``roots``: each host's first process on this machine."""
+    """Scans for control plane processes. ``roots`` maps the PID of each host's init process to the host."""
 
     roots: dict[int, str]
     programs: tuple[str, ...] = PROGRAMS
     _stats: dict[int, tuple[float, str, int, str]] = field(default_factory=dict)
 
-    def look(self) -> set[Seen]:
+    def look(self) -> set[ObservedProcess]:
         now = time.monotonic()
         pids = {int(path.name) for path in _PROC.iterdir() if path.name.isdigit()}
         for pid in self._stats.keys() - pids:
@@ -90,7 +91,7 @@ class Processes:
                 except OSError:
                     self._stats.pop(pid, None)
         return {
-            Seen(host, name, pid, start)
+            ObservedProcess(host, name, pid, start)
             for pid, (_, name, _, start) in self._stats.items()
             if name in self.programs and (host := self._host(pid))
         }
@@ -102,9 +103,9 @@ class Processes:
 
 
 def _stat(pid: int) -> tuple[str, int, str]:
-    """Name, parent and start time of a process. Raises OSError when it has ended.
+    """Return the name, parent and start time of a process. Raises OSError if it has exited.
 
-    The kernel names a shell by the script that it runs, and kubespray has a script named etcd.
+    Shells are reported as `sh`: the kernel names a shell after its script, and kubespray has a script named etcd.
     """
     name, _, rest = (_PROC / str(pid) / "stat").read_text().rpartition(")")
     fields = rest.split()
@@ -116,37 +117,39 @@ def _stat(pid: int) -> tuple[str, int, str]:
     return name, int(fields[1]), fields[19]
 
 
-def _ticks(ended: threading.Event) -> Iterator[None]:
+def _ticks(stop: threading.Event) -> Iterator[None]:
     due = time.monotonic()
-    while not ended.is_set():
+    while not stop.is_set():
         yield
         due = max(due + PERIOD_S, time.monotonic())
-        ended.wait(due - time.monotonic())
+        stop.wait(due - time.monotonic())
 
 
-def _watch_api(host: str, address: str, log: Log, ended: threading.Event) -> None:
-    for _ in _ticks(ended):
+def _watch_api(host: str, address: str, log: Log, stop: threading.Event) -> None:
+    for _ in _ticks(stop):
         asked_s = time.time()
-        log.write(host=host, readyz=ask(address), asked=round(asked_s, 3))
+        log.write(host=host, readyz=query_readyz(address), asked=round(asked_s, 3))
 
 
-def _watch_processes(roots: dict[int, str], log: Log, ended: threading.Event) -> None:
-    """Logs each change. What the first look finds was there before. A process that has ended gets the time when it was
-    last seen: on a busy machine a look takes seconds."""
-    processes, known, appeared, seen_s = Processes(roots), set[Seen](), "found", time.time()
-    for _ in _ticks(ended):
-        looked_s, now = time.time(), processes.look()
-        for it in sorted(now - known):
-            log.write(host=it.host, process=it.program, pid=it.pid, change=appeared)
-        for it in sorted(known - now):
-            log.write(host=it.host, process=it.program, pid=it.pid, change="ended", at=round(seen_s, 3))
-        known, appeared, seen_s = now, "started", looked_s
+def _watch_processes(roots: dict[int, str], log: Log, stop: threading.Event) -> None:
+    """Log each process start and exit. Processes in the first scan are logged as already running.
+
+    An exit is logged with the time when the process was last seen, because a scan can take seconds on a busy machine.
+    """
+    processes, known, appeared, seen_s = Processes(roots), set[ObservedProcess](), "found", time.time()
+    for _ in _ticks(stop):
+        scanned_s, current = time.time(), processes.look()
+        for process in sorted(current - known):
+            log.write(host=process.host, process=process.program, pid=process.pid, change=appeared)
+        for process in sorted(known - current):
+            log.write(host=process.host, process=process.program, pid=process.pid, change="ended", at=round(seen_s, 3))
+        known, appeared, seen_s = current, "started", scanned_s
 
 
 def main() -> None:
     path, *hosts = sys.argv[1:]
-    ended = threading.Event()
-    signal.signal(signal.SIGTERM, lambda *_: ended.set())
+    stop = threading.Event()
+    signal.signal(signal.SIGTERM, lambda *_: stop.set())
     with Path(path).open("w") as file:
         log, roots, threads = Log(file), {}, []
         for argument in hosts:
@@ -154,8 +157,8 @@ def main() -> None:
             address, _, pid = rest.rpartition(":")
             roots[int(pid)] = host
             if address:
-                threads.append(threading.Thread(target=_watch_api, args=(host, address, log, ended)))
-        threads.append(threading.Thread(target=_watch_processes, args=(roots, log, ended)))
+                threads.append(threading.Thread(target=_watch_api, args=(host, address, log, stop)))
+        threads.append(threading.Thread(target=_watch_processes, args=(roots, log, stop)))
         for thread in threads:
             thread.start()
         for thread in threads:

@@ -1,14 +1,14 @@
-# Real Kubernetes in Docker: kubelets, API servers and controllers as released, from conda-forge if this machine has
-# micromamba, else built from Go modules. LAYOUT names what the cluster is like (kubeadm, kublr, hybrid, hybrid-apart,
-# hybrid-docker), KUBERNETES and ETCD its versions (`newest` for the newest pair); REAL and REAL_SUBNET another cluster
-# beside the default.
+# Real Kubernetes in Docker: released kubelets, API servers and controllers, from conda-forge if this machine has
+# micromamba, or else built from Go modules. LAYOUT selects the cluster's layout (kubeadm, kublr, hybrid, hybrid-apart,
+# hybrid-docker). KUBERNETES and ETCD select its versions (`newest` for the newest pair). Set REAL and REAL_SUBNET to
+# run a second cluster next to the default.
 REAL_CHOICE = LAYOUT=$(LAYOUT) KUBERNETES=$(KUBERNETES) ETCD=$(ETCD)
 
 .PHONY: real-up real-down real-test real-kubeadm real-kublr real-external-etcd real-chaos test-disasters
 real-up real-down: $(VENV_READY)
 	@$(REAL_CHOICE) .venv/bin/python -m tests.e2e.real $(@:real-%=%)
 
-# On a cluster that is brought up for it; one that was up before stays up. ALL=1: each layout in each pair of versions.
+# Starts a cluster and removes it afterwards, unless it was already running. ALL=1 tests each layout and version pair.
 real-test: $(VENV_READY)
 ifneq ($(ALL),)
 	for layout in kubeadm kublr hybrid hybrid-apart hybrid-docker; do for versions in '' newest; do \
@@ -18,7 +18,7 @@ else
 	$(REAL_CHOICE) $(PYTEST) --durations=0 --durations-min=5 tests/e2e/real/test_*.py
 endif
 
-# What `make e2e` runs of each layout.
+# The tests that `make e2e` runs for each layout.
 real-kubeadm: $(VENV_READY)
 	LAYOUT=kubeadm $(PYTEST) --durations=0 --durations-min=5 -m 'not soak' tests/e2e/real/test_*.py
 
@@ -26,13 +26,13 @@ real-kublr: $(VENV_READY)
 	LAYOUT=kublr $(PYTEST) --durations=0 --durations-min=5 tests/e2e/real/kublr tests/e2e/real/test_init.py
 
 real-external-etcd: $(VENV_READY)
-	LAYOUT=hybrid $(PYTEST) --durations=0 --durations-min=5 tests/e2e/real/test_round.py
+	LAYOUT=hybrid $(PYTEST) --durations=0 --durations-min=5 tests/e2e/real/test_round_trip.py
 
 # All masters destroyed; one of three left; no quorum and no backup.
 test-disasters: e2e-prepare $(VENV_READY)
 	$(REAL_CHOICE) $(PYTEST) --durations=0 --durations-min=5 tests/e2e/real/disasters
 
-# Restores while hosts and the laptop fail, from SEED.
+# Restores with random host and laptop faults, generated from SEED.
 real-chaos: RUNS = 30
 real-chaos: SEED = 1
 real-chaos: $(VENV_READY)

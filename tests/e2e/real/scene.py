@@ -1,4 +1,4 @@
-"""A cluster with objects that are known, and what becomes of them: made, changed, and compared with a backup."""
+"""A real cluster with known objects: create them, back them up, change them, and compare them with the backup."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ ALIVE = "/var/lib/orchestrator/alive"
 _IN_USE = "test -e /var/lib/orchestrator/claim -o -e /var/lib/orchestrator/hold"
 EVERYWHERE = "everywhere"
 SETTLES_S = 300.0
-"""Pods end and start within seconds of the controllers' first look, but not on a busy machine."""
+"""Pods normally stop and start within seconds of the controllers' first sync, but take longer on a busy machine."""
 _PAUSE = "registry.k8s.io/pause:3.10"
 
 
@@ -35,11 +35,11 @@ def configmap(number: int, text: str) -> dict[str, Any]:
 
 
 def everywhere() -> dict[str, Any]:
-    """A pod on every host, as network plugins and kube-proxy have."""
-    made = deployment(EVERYWHERE, 1)
-    made["spec"]["template"]["spec"]["tolerations"] = [{"operator": "Exists"}]
-    del made["spec"]["replicas"]
-    return made | {"kind": "DaemonSet"}
+    """Return a DaemonSet with a pod on every host, like a network plugin or kube-proxy."""
+    manifest = deployment(EVERYWHERE, 1)
+    manifest["spec"]["template"]["spec"]["tolerations"] = [{"operator": "Exists"}]
+    del manifest["spec"]["replicas"]
+    return manifest | {"kind": "DaemonSet"}
 
 
 def deployment(name: str, replicas: int) -> dict[str, Any]:
@@ -60,8 +60,14 @@ def deployment(name: str, replicas: int) -> dict[str, Any]:
 
 @dataclass(slots=True)
 class Scene:
-    """``known`` are the ConfigMaps' texts when the backup was taken, ``keys`` their keys and values in etcd;
-    ``later`` are the texts after the changes. ``objects`` are all of the cluster's when the backup was taken."""
+    """A cluster, its backup, and the state that tests compare it with.
+
+    Attributes:
+        known: The ConfigMaps' texts at backup time.
+        later: The ConfigMaps' texts after the changes that follow the backup.
+        keys: The ConfigMaps' etcd keys and values at backup time.
+        objects: All objects of the cluster at backup time.
+    """
 
     real: Real
     backup: Path = Path()
@@ -71,8 +77,10 @@ class Scene:
     objects: Contents = field(default_factory=dict)
 
     def prepare(self, laptop: Laptop, folder: Path) -> None:
-        """A cluster that has moved on since its backup. What an earlier test left of that is used; a cluster that it
-        left broken is made anew."""
+        """Ensure that the cluster has a backup and has changed since.
+
+        Reuse the state that the previous test left, but rebuild the cluster if that test left it broken.
+        """
         if not self.real.is_up() or any(self._is_in_use(host.name) for host in self.real.hosts.control):
             say("the cluster is not up, or was left broken: making a new one")
             self.real.down()
@@ -85,30 +93,30 @@ class Scene:
             self.move_on()
 
     def _is_in_use(self, host: str) -> bool:
-        """Whether a run has not given the host back."""
+        """Return whether a run still claims or holds the host."""
         return self.real.machines.succeeds(host, ["sh", "-c", _IN_USE])
 
     def begin(self) -> None:
-        """Forty ConfigMaps, a Deployment of two pods that run, and a pod on every host."""
+        """Create forty ConfigMaps, a Deployment with two running pods, and a pod on every host."""
         self.real.kubectl("delete", "namespace", NAMESPACE, "--ignore-not-found", "--wait=true")
         self.apply([{"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": NAMESPACE}}])
         self.apply([configmap(number, "as in the backup") for number in range(40)])
         self.apply([deployment("kept", 2), everywhere()])
         self.wait_pods("kept", 2)
         self.wait_pods(EVERYWHERE, len(self.real.hosts.nodes))
-        # A node's kubelet makes its lease some seconds after it has joined.
+        # kubelet creates its node's lease a few seconds after the node has joined.
         leases = {f"kube-node-lease/{host.name}" for host in self.real.hosts.nodes}
         self.real.wait(lambda: leases <= set(self.real.objects("leases")), "node leases")
 
     def back_up(self, laptop: Laptop, folder: Path) -> None:
-        """A backup by the product, and what the cluster shows at that time."""
+        """Take a backup with the product, and record the cluster's state at that time."""
         self.known, self.keys, self.objects = self.texts(), self.real.keys(PREFIX), contents(self.real)
         ended = laptop.run("backup", "-i", self.real.inventory, "--to", folder, "--json")
         assert ended.code == 0, ended
         (self.backup,) = folder.glob("*.db")
 
     def move_on(self) -> None:
-        """Deletes ten ConfigMaps, changes ten, makes three; ends the Deployment and makes another."""
+        """Delete ten ConfigMaps, change ten and create three. Replace the Deployment with another one."""
         names = [f"known-{number}" for number in range(10)]
         self.real.kubectl("delete", "configmap", "--namespace", NAMESPACE, *names)
         self.apply([configmap(number, "changed after the backup") for number in range(10, 20)])
@@ -118,22 +126,22 @@ class Scene:
         self.wait_pods("later", 2)
         self.later = self.texts()
 
-    def fall_silent(self) -> None:
-        """Makes the holder's last heartbeat two minutes old on every host that runs, instead of waiting that long."""
+    def expire_heartbeat(self) -> None:
+        """Backdate the holder's heartbeat by two minutes on every running host, so that tests need not wait."""
         touch = f"touch -d @$(($(date +%s) - 120)) {ALIVE}"
-        ask = ["sh", "-c", f"[ ! -e {ALIVE} ] || {touch}"]  # a host that is off has no say
-        each(self.real.hosts.control, lambda host: self.real.machines.succeeds(host.name, ask))
+        command = ["sh", "-c", f"[ ! -e {ALIVE} ] || {touch}"]  # may fail: a powered-off host does not matter
+        each(self.real.hosts.control, lambda host: self.real.machines.succeeds(host.name, command))
 
-    def dies_at(self, phase: str, laptop: Laptop, *arguments: str | Path) -> None:
-        """Starts a command and kills it in a phase, as if the laptop's battery died."""
+    def crash_at(self, phase: str, laptop: Laptop, *arguments: str | Path) -> None:
+        """Start a command and kill it in the given phase, as if the laptop's battery had died."""
         with laptop.start(*arguments) as process:
             process.until(f" {phase}: ")
             process.kill()
-        self.fall_silent()
+        self.expire_heartbeat()
 
-    def goes_on_elsewhere(self, phase: str, homes: Path, *arguments: str | Path) -> Ended:
-        """Runs a command on a laptop that dies in a phase. Another one, which has only the inventory, resumes."""
-        self.dies_at(phase, Laptop(homes / f"dies-in-{phase}", None), *arguments)
+    def crash_and_resume(self, phase: str, homes: Path, *arguments: str | Path) -> Ended:
+        """Kill a command in the given phase, then resume from another laptop that has only the inventory."""
+        self.crash_at(phase, Laptop(homes / f"dies-in-{phase}", None), *arguments)
         other = Laptop(homes / f"goes-on-from-{phase}", None)
         ended = other.run("resume", "-i", self.real.inventory, "--confirm", self.real.machines.name)
         assert ended.code == 0, ended
@@ -152,25 +160,25 @@ class Scene:
         return ("restore", "-i", inventory, *arguments, "--confirm", self.real.machines.name)
 
     def without_bump(self, restart: str) -> Path:
-        """The inventory of an operator who raises no revisions and restarts workers in that way."""
+        """Return an inventory with the revision bump turned off and the given worker restart policy."""
         return self.with_policies(f"restart-{restart}", {"bump_revision": "off", "workers": {"restart": restart}})
 
     def with_policies(self, name: str, policies: dict[str, object]) -> Path:
-        """A copy of the inventory with these policies."""
+        """Return a copy of the inventory with these policies."""
         document = yaml.safe_load(self.real.inventory.read_text())
         document["policies"] |= policies
         path = self.real.inventory.with_name(f"{name}.yml")
         path.write_text(yaml.safe_dump(document))
         return path
 
-    def ends_with_new_containers(self, since_s: float) -> None:
-        """The pods that are on every host are the same as before, with containers that started since."""
+    def assert_new_containers(self, since_s: float) -> None:
+        """Assert that the DaemonSet still has the same pods, and that their containers started after ``since_s``."""
         for name, pod in self._pods(EVERYWHERE).items():
             assert pod["metadata"]["uid"] in self.objects[f"Pod/{NAMESPACE}/{name}"]
-        self.real.wait(lambda: self._older(since_s) == [], "new containers on every host")
+        self.real.wait(lambda: self._hosts_without_new_container(since_s) == [], "new containers on every host")
 
-    def _older(self, since_s: float) -> list[str]:
-        """The hosts whose pod has no container that has started since and runs."""
+    def _hosts_without_new_container(self, since_s: float) -> list[str]:
+        """Return the hosts whose DaemonSet pod has no running container that started after ``since_s``."""
         newer = set()
         for pod in self._pods(EVERYWHERE).values():
             (container,) = pod["status"]["containerStatuses"]
@@ -179,14 +187,16 @@ class Scene:
                 newer.add(pod["spec"]["nodeName"])
         return sorted({host.name for host in self.real.hosts.nodes} - newer)
 
-    def ends_restored(self, *changed: str) -> None:
-        """Every API server and every member has what the backup has; the pods are those of the backup. ``changed`` are
-        ConfigMaps that the cluster itself has written since."""
+    def assert_restored(self, *changed: str) -> None:
+        """Assert that every API server and member has the backup's data, and that the backup's pods are running.
+
+        ``changed`` names the ConfigMaps that the cluster itself has rewritten since the restore.
+        """
         names = {b64encode(f"{PREFIX}{name}".encode()).decode() for name in changed}
         for host in self.real.hosts.servers:
-            assert self._shown(host.name) == self.known, f"as {host.name} shows them"
+            assert self._served_texts(host.name) == self.known, f"as {host.name} shows them"
         for master in self.real.hosts.masters:
-            differs = {key for key, _ in self._held(master.name).items() ^ self.keys.items()}
+            differs = {key for key, _ in self._stored_keys(master.name).items() ^ self.keys.items()}
             assert differs == names, f"as etcd on {master.name} holds them"
         self.wait_pods("kept", 2)
         self.real.wait(lambda: not self._pods("later"), "end of the pods made after the backup")
@@ -194,45 +204,45 @@ class Scene:
         assert outlived(self.real) == []
 
     def differs(self, host: str) -> list[str]:
-        """What this host's API server shows otherwise than when the backup was taken, once pods have settled."""
-        found = ["never compared"]
+        """Wait for the host's API server to show the backup's objects, and return the differences left on timeout."""
+        mismatches = ["never compared"]
 
         def agrees() -> bool:
-            found[:] = changes(self.objects, contents(self.real, host))
-            return not found
+            mismatches[:] = changes(self.objects, contents(self.real, host))
+            return not mismatches
 
         try:
             self.real.wait(agrees, f"objects of the backup on {host}", SETTLES_S)
         except LabError:
-            return found
+            return mismatches
         return []
 
-    def ends_as_before(self) -> None:
-        """Every API server shows what was there before the restore began."""
+    def assert_as_before(self) -> None:
+        """Assert that every API server shows the state from before the restore."""
         for host in self.real.hosts.servers:
-            assert self._shown(host.name) == self.later, f"as {host.name} shows them"
+            assert self._served_texts(host.name) == self.later, f"as {host.name} shows them"
         self.wait_pods("later", 2)
         self.real.wait_healthy()
 
-    def _held(self, host: str) -> dict[str, str]:
-        """The ConfigMaps' keys and values as one member holds them."""
+    def _stored_keys(self, host: str) -> dict[str, str]:
+        """Return the ConfigMaps' keys and values as one member stores them."""
         held: dict[str, str] = {}
         self.real.wait(lambda: bool(held.update(self.real.keys(PREFIX, host)) or held), f"keys of {host}")
         return held
 
-    def _shown(self, host: str) -> dict[str, str]:
-        """The ConfigMaps as one API server shows them, once it is ready. On a busy machine a question may time out."""
+    def _served_texts(self, host: str) -> dict[str, str]:
+        """Return the ConfigMaps from one API server once it is ready. Retry, as a busy machine may time out."""
         shown: dict[str, str] = {}
         self.real.wait(lambda: self.real.ready(host), f"ready API server on {host}")
         self.real.wait(lambda: bool(shown.update(self.texts(host)) or shown), f"ConfigMaps from {host}")
         return shown
 
     def texts(self, host: str = "") -> dict[str, str]:
-        """The ConfigMaps of the namespace as one API server shows them."""
+        """Return the text of each ConfigMap in the namespace, as one API server shows it."""
         listed = json.loads(
             self.real.kubectl("get", "configmaps", "--namespace", NAMESPACE, "--output=json", host=host)
         )
-        return {it["metadata"]["name"]: it["data"].get("text", "") for it in listed["items"]}
+        return {item["metadata"]["name"]: item["data"].get("text", "") for item in listed["items"]}
 
     def apply(self, documents: Iterable[dict[str, Any]]) -> None:
         self.real.kubectl("apply", "--filename=-", stdin=yaml.safe_dump_all(documents).encode())
@@ -245,4 +255,4 @@ class Scene:
 
     def _pods(self, app: str) -> dict[str, dict[str, Any]]:
         listed = self.real.kubectl("get", "pods", "--namespace", NAMESPACE, f"--selector=app={app}", "--output=json")
-        return {it["metadata"]["name"]: it for it in json.loads(listed)["items"]}
+        return {item["metadata"]["name"]: item for item in json.loads(listed)["items"]}

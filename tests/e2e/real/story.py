@@ -1,4 +1,4 @@
-"""The story of one chaos run: which faults happen when, and which way leads out. Drawn from a seed; pure."""
+"""The scenario of one chaos run, generated from a seed: which faults happen when, and how the operator recovers."""
 
 from __future__ import annotations
 
@@ -11,55 +11,55 @@ from tests.e2e.real.faults import KILLS, LAPTOP, LASTING, Fault
 from tests.e2e.real.layout import Layout
 
 PHASES = ("stage", "stop", "down", "keep", "commit", "start", "api", "workers")
-"""Before, nothing has changed on a host."""
-WAYS = ("resume", "resume", "abort", "rollback")
+"""The phases in which faults can happen. Before these, nothing has changed on any host."""
+RECOVERY_COMMANDS = ("resume", "resume", "abort", "rollback")
 """What the operator tries first after a failure."""
-ON_EACH = 3
-"""Runs on one layout before the next one's turn: another layout is another cluster."""
+RUNS_PER_LAYOUT = 3
+"""The number of consecutive runs on one layout. Switching layouts means building a new cluster."""
 _LONGEST_S = 45.0
 
 
 @dataclass(frozen=True, slots=True)
-class Story:
-    """``strategy`` is the option of `restore`; only Kublr has a choice."""
+class ChaosScenario:
+    """One chaos scenario. ``strategy`` is the value of `restore --strategy`; only Kublr has a choice."""
 
     number: int
     layout: Layout
     faults: tuple[Fault, ...]
-    way: str
+    recovery: str
     strategy: str
 
 
-def draw(seed: int, number: int, layouts: Sequence[Layout]) -> Story:
-    """The story of that number, always the same."""
-    chance = random.Random(f"{seed}/{number}")
-    layout = layouts[(number - 1) // ON_EACH % len(layouts)]
+def generate_scenario(seed: int, number: int, layouts: Sequence[Layout]) -> ChaosScenario:
+    """Generate the scenario for this seed and run number, deterministically."""
+    rng = random.Random(f"{seed}/{number}")
+    layout = layouts[(number - 1) // RUNS_PER_LAYOUT % len(layouts)]
     hosts = list(layout.hosts.control)
-    chance.shuffle(hosts)
-    faults = [_fault(chance, layout, hosts) for _ in range(chance.randint(1, 3))]
+    rng.shuffle(hosts)
+    faults = [_fault(rng, layout, hosts) for _ in range(rng.randint(1, 3))]
     faults.sort(key=lambda fault: (PHASES.index(fault.phase), fault.after_s))
-    strategy = chance.choice(("aided", "manual"))
-    return Story(
+    strategy = rng.choice(("aided", "manual"))
+    return ChaosScenario(
         number=number,
         layout=layout,
         faults=tuple(faults),
-        way=chance.choice(WAYS),
+        recovery=rng.choice(RECOVERY_COMMANDS),
         strategy=strategy if layout.distribution == "kublr" else "manual",
     )
 
 
-def _fault(chance: random.Random, layout: Layout, hosts: list[Host]) -> Fault:
-    """One fault on the next of the hosts: each host has one at most, so that none cuts another short."""
-    phase, after_s = chance.choice(PHASES), chance.uniform(0, 3)
+def _fault(rng: random.Random, layout: Layout, hosts: list[Host]) -> Fault:
+    """Generate a fault for the next host. Each host gets at most one, so that no fault cuts another short."""
+    phase, after_s = rng.choice(PHASES), rng.uniform(0, 3)
     host = hosts.pop()
-    kind = chance.choice((LAPTOP, *LASTING, *_programs(layout, host)))
+    kind = rng.choice((LAPTOP, *LASTING, *_possible_kills(layout, host)))
     if kind == LAPTOP:
         return Fault(kind, "", phase, after_s)
-    return Fault(kind, host.name, phase, after_s, chance.uniform(5, _LONGEST_S) if kind in LASTING else 0.0)
+    return Fault(kind, host.name, phase, after_s, rng.uniform(5, _LONGEST_S) if kind in LASTING else 0.0)
 
 
-def _programs(layout: Layout, host: Host) -> list[str]:
-    """The kills that end something on this host."""
+def _possible_kills(layout: Layout, host: Host) -> list[str]:
+    """Return the kill faults whose target process runs on this host."""
     runs = {"etcd"} if host in layout.hosts.masters else set()
     if host in layout.hosts.servers:
         runs |= {"kubelet", "containerd", "kube-apiserver"}

@@ -12,17 +12,17 @@ def findings(laptop, inventory):
 
 
 def test_healthy_cluster_is_fully_checked_and_needs_no_restore(scene, laptop):
-    code, document, found = findings(laptop, scene.real.inventory)
-    assert (code, [name for name, finding in found.items() if not finding["checked"]]) == (0, []), document
+    code, document, by_name = findings(laptop, scene.real.inventory)
+    assert (code, [name for name, finding in by_name.items() if not finding["checked"]]) == (0, []), document
     assert document["diagnosis"].startswith("No restore is needed")
 
 
-def test_copies_of_the_manifests_are_not_taken_for_what_runs(scene, laptop):
+def test_inventory_pointing_at_manifest_copies_is_refused(scene, laptop):
     scene.real.machines.shell("master-1", "rm -rf /root/copies && cp -r /etc/kubernetes/manifests /root/copies")
     document = yaml.safe_load(scene.real.inventory.read_text())
     document["masters"]["hosts"]["master-1"]["paths"] = {"manifests": "/root/copies"}
     inventory = scene.real.inventory.with_name("copies.yml")
     inventory.write_text(yaml.safe_dump(document))
-    code, _, found = findings(laptop, inventory)
-    assert (code, "/etc/kubernetes/manifests" in found["static-pod-path"]["remedy"]) == (3, True)
+    code, _, by_name = findings(laptop, inventory)
+    assert (code, "/etc/kubernetes/manifests" in by_name["static-pod-path"]["remedy"]) == (3, True)
     assert laptop.run("backup", "-i", inventory, "--to", "backups").code == 3

@@ -1,4 +1,4 @@
-"""The barriers' looks at a real API server that refuses anonymous questions and encrypts everything."""
+"""The barriers' probes against a real API server that rejects anonymous requests and encrypts everything."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ NODE = """{"apiVersion": "v1", "kind": "Node", "metadata": {"name": "w1"}}
 {"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": {"name": "w1", "namespace": "kube-node-lease"}}"""
 
 
-def test_it_is_seen_to_be_ready_and_shows_its_nodes(tmp_path: Path) -> None:
+def test_probes_read_readiness_and_nodes_from_hardened_api_server(tmp_path: Path) -> None:
     host, keys = FakeHost(tmp_path / "host", SHELLS["dash"]).prepare(), tmp_path / "encryption.json"
     keys.write_text(json.dumps(ENCRYPTION))
     options = ("--anonymous-auth=false", f"--encryption-provider-config={keys}")
@@ -34,10 +34,10 @@ def test_it_is_seen_to_be_ready_and_shows_its_nodes(tmp_path: Path) -> None:
         plane.kubectl("apply", "--filename=-", stdin=NODE)
         login = {"port": plane.port, "kubeconfig": plane.kubeconfig}
         api = {**login, "private": host.folder, "addresses": ("127.0.0.1",)}
-        etcd = client_values(f"http://127.0.0.1:{plane.etcd_port}", (keys, keys, keys))  # without TLS any file does
+        etcd = client_values(f"http://127.0.0.1:{plane.etcd_port}", (keys, keys, keys))  # without TLS, any file works
         assert host.look("api/is_ready.sh", starts="", **api).returncode == 0
         facts = parse_facts(host.look("workers/is_node_ready.sh", node="w1", prefix="/registry", **api, **etcd).stdout)
-        # As if the leases were in a second etcd: this one answers, and has no such key.
+        # Simulate leases that are stored in a second etcd: this etcd responds, but does not have the key.
         elsewhere = host.facts("workers/is_node_ready.sh", node="w1", prefix="/other", **api, **etcd)
         served = host.look(
             "observe/api.sh", state=host.state, run=RUN, addresses="127.0.0.1", seconds=1, resources=(), **login

@@ -1,4 +1,4 @@
-"""Objects out of a snapshot are what the API server answered when it was taken."""
+"""Objects decoded from a snapshot equal what the API server returned when the snapshot was taken."""
 
 from __future__ import annotations
 
@@ -18,10 +18,10 @@ from tests.e2e.real.loopback import MANIFESTS, ControlPlane
 from tests.e2e.real.scene import Scene
 from tests.support.kubernetes_objects import MISREAD
 
-LEAST_KINDS = 20
+MIN_KINDS = 20
 BETA = ("resource.k8s.io/v1beta1", "resource.k8s.io/v1beta2", "storage.k8s.io/v1beta1", "networking.k8s.io/v1beta1")
-"""Young kinds are stored in these versions, which the API server shows only if it is told to."""
-ODD = {
+"""Recent kinds are stored in these versions, which the API server serves only if they are enabled."""
+TRICKY_WIDGET = {
     "apiVersion": "example.com/v1",
     "kind": "Widget",
     "metadata": {"name": "odd", "namespace": "shop"},
@@ -34,35 +34,37 @@ def test_snapshot_has_every_object_as_the_api_shows_it(scene: Scene, laptop: Lap
     ended = laptop.run("backup", "-i", scene.real.inventory, "--to", laptop.home / "now", "--json")
     assert ended.code == 0, ended
     (path,) = (laptop.home / "now").glob("*.db")
-    assert len(_compare(path, shown)) >= LEAST_KINDS
+    assert len(_compare(path, shown)) >= MIN_KINDS
 
 
-def test_every_kind_that_the_api_server_stores_is_read(tmp_path: Path) -> None:
+def test_every_stored_kind_is_decoded(tmp_path: Path) -> None:
     with ControlPlane(tmp_path, build_kubernetes(Versions()), f"--runtime-config={','.join(BETA)}") as plane:
-        plane.open_shop()
+        plane.create_shop()
         plane.kubectl("apply", f"--filename={MANIFESTS}/cluster.yml")
-        plane.kubectl("create", "--filename=-", stdin=json.dumps(ODD))
+        plane.kubectl("create", "--filename=-", stdin=json.dumps(TRICKY_WIDGET))
         resources = plane.kubectl("api-resources", "--verbs=watch", "--no-headers").splitlines()
-        # A definition is stored as v1beta1, which no API server shows any more. `recover` has a test for it.
-        left = {line.split()[-1] for line in resources} - {"CustomResourceDefinition"}
-        assert "Widget" in left
+        # CRDs are stored as v1beta1, which API servers do not serve. A test of `recover` covers them.
+        remaining = {line.split()[-1] for line in resources} - {"CustomResourceDefinition"}
+        assert "Widget" in remaining
         for number in range(5):  # controllers may still write some of them
             shown = _all_objects(plane.kubectl, *_beta_resources(plane))
             plane.snapshot(tmp_path / f"{number}.db")
-            if not (left := left - _compare(tmp_path / f"{number}.db", shown)):
+            if not (remaining := remaining - _compare(tmp_path / f"{number}.db", shown)):
                 break
         _compare_through_yaml(plane, tmp_path / f"{number}.db")
     assert len(resources) >= 55
-    assert not left, " ".join(left)
+    assert not remaining, " ".join(remaining)
 
 
 def _compare_through_yaml(plane: ControlPlane, path: Path) -> None:
-    """kubectl must read the YAML of every object as that object."""
+    """Assert that kubectl parses the YAML of every object back into the same object."""
     store = open_store(path, QuietReporter())
     values = [
-        it.value for it in read(find(store, [Query()]), NO_KEYS, secrets=True) if "name" in it.value.get("metadata", ())
+        decoded.value
+        for decoded in read(find(store, [Query()]), NO_KEYS, secrets=True)
+        if "name" in decoded.value.get("metadata", ())
     ]
-    assert ODD["spec"] in [it.get("spec") for it in values]
+    assert TRICKY_WIDGET["spec"] in [value.get("spec") for value in values]
     text = "---\n".join(map(write_yaml, values))
     words = ("patch", "--local", "--type=merge", "--patch={}", "--filename=-", "--output=json", "--show-managed-fields")
     printed = json.loads("[" + plane.kubectl(*words, stdin=text).replace("\n}\n{", "\n},{") + "]")
@@ -73,30 +75,33 @@ def _beta_resources(plane: ControlPlane) -> Iterator[str]:
     for api in BETA:
         group, version = api.split("/")
         listed = json.loads(plane.kubectl("get", "--raw", f"/apis/{api}"))["resources"]
-        yield from (f"{it['name']}.{version}.{group}" for it in listed if "watch" in it["verbs"])
+        yield from (f"{resource['name']}.{version}.{group}" for resource in listed if "watch" in resource["verbs"])
 
 
 def _compare(path: Path, shown: dict[tuple[int, str], Any]) -> set[str]:
-    """Compare each object that nobody has written between the answer and the snapshot. Return their kinds."""
+    """Compare each object that did not change between the API listing and the snapshot. Return their kinds."""
     stored, kinds, wrong = list(find(open_store(path, QuietReporter()), [Query()])), set(), {}
-    for found, it in zip(read(stored, NO_KEYS, secrets=True), stored, strict=True):
-        if api := not found.fault and shown.get((it.revision, found.value.get("apiVersion", ""))):
+    for decoded, entry in zip(read(stored, NO_KEYS, secrets=True), stored, strict=True):
+        if api := not decoded.fault and shown.get((entry.revision, decoded.value.get("apiVersion", ""))):
             kinds.add(api["kind"])
-            if _without_null(found.value) != _without_null(api) or found.unknown:
-                wrong[f"{it.key.resource} {it.key.full_name}"] = (found.value, api, found.unknown)
+            if _without_null(decoded.value) != _without_null(api) or decoded.unknown:
+                wrong[f"{entry.key.resource} {entry.key.full_name}"] = (decoded.value, api, decoded.unknown)
     assert not wrong, json.dumps(wrong, sort_keys=True)
     return kinds
 
 
 def _all_objects(kubectl: Callable[..., str], *others: str) -> dict[tuple[int, str], Any]:
-    """Every object that etcd holds, as the API shows it, by the revision that wrote it last and by its version."""
+    """Return every stored object as the API shows it, keyed by its resourceVersion and API version."""
     names = kubectl("api-resources", "--verbs=watch", "--output=name").split()
     get = ("get", ",".join((*names, *others)), "--all-namespaces", "--output=json", "--show-managed-fields")
-    return {(int(it["metadata"]["resourceVersion"]), it["apiVersion"]): it for it in json.loads(kubectl(*get))["items"]}
+    return {
+        (int(item["metadata"]["resourceVersion"]), item["apiVersion"]): item
+        for item in json.loads(kubectl(*get))["items"]
+    }
 
 
 def _without_null(value: Any) -> Any:
-    """The API shows some missing fields as null, which means the same."""
+    """Drop null fields. The API shows some missing fields as null, which is equivalent."""
     if isinstance(value, dict):
-        return {name: _without_null(it) for name, it in value.items() if it is not None}
-    return [_without_null(it) for it in value] if isinstance(value, list) else value
+        return {name: _without_null(item) for name, item in value.items() if item is not None}
+    return [_without_null(item) for item in value] if isinstance(value, list) else value

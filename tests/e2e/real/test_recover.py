@@ -1,4 +1,4 @@
-"""`recover` on a real API server: a deleted namespace comes back, and nothing else changes."""
+"""`recover` against a real API server: a deleted namespace is recreated, and nothing else changes."""
 
 from __future__ import annotations
 
@@ -27,10 +27,10 @@ from tests.integration.ssh.sshd import Sshd, login_name
 from tests.support.ports import free_ports
 from tests.support.watching import started, wait_until
 
-LEAST_KINDS = 30
+MIN_KINDS = 30
 WORKFLOW = "flows.example.org/v1/Workflow"
 PASSWORD = "do-not-print-me"
-_OWN_METADATA = ("uid", "resourceVersion", "creationTimestamp", "generation", "managedFields")
+_SERVER_METADATA = ("uid", "resourceVersion", "creationTimestamp", "generation", "managedFields")
 _ASSIGNED = {
     "PersistentVolume": {"spec.claimRef.resourceVersion", "spec.claimRef.uid"},
     "Secret": {"data.token", "metadata.annotations.kubernetes.io/service-account.uid"},
@@ -42,7 +42,7 @@ _ASSIGNED = {
     "Pod": {"spec.containers", "spec.volumes"},
     "Endpoints": {"metadata.annotations.endpoints.kubernetes.io/last-change-trigger-time"},
 }
-"""What a cluster writes into an object itself, and may write otherwise the next time."""
+"""Fields that the cluster assigns itself, and that may differ when the object is recreated."""
 
 
 KEY = "MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5MDE="
@@ -68,8 +68,8 @@ def create(plane: ControlPlane, kind: str, name: str, owner: Any = None, namespa
 
 
 def get(plane: ControlPlane, what: str, namespace: str = "shop") -> Any:
-    found = plane.kubectl("get", what, f"--namespace={namespace}", "--output=json", "--ignore-not-found")
-    return json.loads(found) if found else None
+    output = plane.kubectl("get", what, f"--namespace={namespace}", "--output=json", "--ignore-not-found")
+    return json.loads(output) if output else None
 
 
 def _run_operator(plane: ControlPlane) -> None:
@@ -90,7 +90,7 @@ def plane(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ControlPlane]:
     (folder / "encryption.yml").write_text(_ENCRYPTION)
     options = (f"--encryption-provider-config={folder}/encryption.yml", "--feature-gates=CBORServingAndStorage=true")
     with ControlPlane(folder, build_kubernetes(Versions()), *options) as plane:
-        plane.open_shop()
+        plane.create_shop()
         _run_operator(plane)
         plane.snapshot(plane.folder / "snapshot.db")
         yield plane
@@ -102,64 +102,70 @@ def recover(plane: ControlPlane, *words: str, snapshot: str = "snapshot.db", kub
 
 
 def orchestrator(plane: ControlPlane, *words: str | Path) -> Ended:
-    """Run the program with kubectl on its PATH. No key and no password may be in what it prints or leaves."""
+    """Run the product with kubectl on its PATH. Assert that its output and files contain no key or password."""
     path = {"PATH": f"{plane.programs['kubectl'].parent}:{os.environ['PATH']}"}
     home = Path(tempfile.mkdtemp(dir=plane.folder))
     ended = Laptop(home, None, path).run(*words)
     written = ended.err + "".join(
-        it.read_text(errors="replace") for it in home.rglob("*") if it.is_file() and it.name != "out"
+        file.read_text(errors="replace") for file in home.rglob("*") if file.is_file() and file.name != "out"
     )
     secrets = (KEY, PASSWORD, b64encode(PASSWORD.encode()).decode())
-    assert not [it for it in secrets if it in written or (it in ended.out and "--show-secrets" not in words)]
+    assert not [
+        secret for secret in secrets if secret in written or (secret in ended.out and "--show-secrets" not in words)
+    ]
     return ended
 
 
 def changes(before: dict[str, Any], after: dict[str, Any]) -> dict[str, set[str]]:
-    """What differs between two states of the cluster, without what it writes itself."""
-    found = {}
+    """Return the differences between two cluster states, ignoring the fields that the cluster assigns."""
+    changed = {}
     for key in before.keys() | after.keys():
         kind, namespace, name = key.split("/", 2)
-        one, other = before.get(key), after.get(key)
-        if one is None or other is None:
-            found[key] = {"missing" if other is None else "new"}
-        elif paths := {it.path for it in differences(_own(one), _own(other)) if not _is_assigned(kind, it.path)}:
-            found[key] = paths
-        elif namespace != "shop" and name != "shop" and one["metadata"]["uid"] != other["metadata"]["uid"]:
-            found[key] = {"another object of that name"}
-    return found
+        old, new = before.get(key), after.get(key)
+        if old is None or new is None:
+            changed[key] = {"missing" if new is None else "new"}
+        elif paths := {
+            difference.path
+            for difference in differences(_comparable(old), _comparable(new))
+            if not _is_assigned(kind, difference.path)
+        }:
+            changed[key] = paths
+        elif namespace != "shop" and name != "shop" and old["metadata"]["uid"] != new["metadata"]["uid"]:
+            changed[key] = {"another object of that name"}
+    return changed
 
 
 def _is_assigned(kind: str, path: str) -> bool:
     return path.startswith(tuple(_ASSIGNED.get(kind, ())))
 
 
-def _own(value: dict[str, Any]) -> dict[str, Any]:
-    metadata = {name: it for name, it in value["metadata"].items() if name not in _OWN_METADATA}
-    metadata["ownerReferences"] = [{**it, "uid": None} for it in metadata.get("ownerReferences", ())]
+def _comparable(value: dict[str, Any]) -> dict[str, Any]:
+    metadata = {name: item for name, item in value["metadata"].items() if name not in _SERVER_METADATA}
+    metadata["ownerReferences"] = [{**owner, "uid": None} for owner in metadata.get("ownerReferences", ())]
     return {**value, "metadata": metadata, "status": None}
 
 
-def _are_made_again(key: str) -> bool:
-    """Objects with generated names: other ones take their place."""
+def _has_generated_name(key: str) -> bool:
+    """Return whether the object has a generated name, so that its replacement has a different one."""
     return key.startswith(("Pod/shop/", "EndpointSlice/shop/", "IPAddress/"))
 
 
-def test_a_deleted_namespace_comes_back(plane: ControlPlane) -> None:
+def test_deleted_namespace_is_recovered(plane: ControlPlane) -> None:
     before = plane.objects()
     kinds = {key.split("/")[0] for key in before if "shop" in key.split("/")[1:]}
-    assert len(kinds) >= LEAST_KINDS, sorted(kinds)
+    assert len(kinds) >= MIN_KINDS, sorted(kinds)
     plane.kubectl("delete", "namespace", "shop", "--timeout=120s")
 
     refused = recover(plane, "-n", "shop")
     assert (refused.code, refused.error) == (5, "not confirmed: no terminal to ask on")
-    assert "Namespace//shop" not in plane.objects(), "it has written before it was confirmed"
+    assert "Namespace//shop" not in plane.objects(), "recover wrote without confirmation"
 
     ended = recover(plane, "-n", "shop", "--confirm", NAME)
     assert ended.code == 0, ended
     plane.wait_for_shop()
-    found = changes(before, plane.objects())
-    assert {key: it for key, it in found.items() if not _are_made_again(key)} == {}
-    assert "Pod/shop/alone" not in found
+    remaining = changes(before, plane.objects())
+    assert {key: paths for key, paths in remaining.items() if not _has_generated_name(key)} == {}
+    assert "Pod/shop/alone" not in remaining
     for dependent, owner in (("secret/sealed", "widget/instance"), ("widget/instance", "workflow/database")):
         assert get(plane, dependent)["metadata"]["ownerReferences"][0]["uid"] == get(plane, owner)["metadata"]["uid"]
     assert get(plane, "workflow/database")["status"] == {"phase": "Running"}
@@ -169,7 +175,7 @@ def test_a_deleted_namespace_comes_back(plane: ControlPlane) -> None:
     plane.kubectl("apply", "--server-side", "--dry-run=server", "--filename=-", stdin=changed)  # without a conflict
 
     again = json.loads(recover(plane, "-n", "shop", "--confirm", NAME, "--json").out)
-    assert {it["fate"] for it in again["objects"]} == {"same", "made again"}
+    assert {entry["fate"] for entry in again["objects"]} == {"same", "made again"}
 
 
 def test_manifests_are_printed_for_kubectl(plane: ControlPlane) -> None:
@@ -185,13 +191,13 @@ def test_manifests_are_printed_for_kubectl(plane: ControlPlane) -> None:
     assert not changes(before, plane.objects())
 
 
-def test_labels_alone_choose_from_all_namespaces(plane: ControlPlane) -> None:
+def test_label_selector_alone_searches_all_namespaces(plane: ControlPlane) -> None:
     ended = recover(plane, "-l", "app=web", "--confirm", NAME)
     assert ended.code == 0, ended
     assert "no such object" in recover(plane, "-l", "app=mistyped").error
 
 
-def test_newer_objects_stay_unless_they_are_to_be_replaced(plane: ControlPlane) -> None:
+def test_newer_objects_are_kept_unless_replace_is_given(plane: ControlPlane) -> None:
     plane.kubectl("patch", "configmap/prices", "--namespace=shop", '--patch={"data":{"tea":"9"}}')
     plane.kubectl("delete", "secret/login", "service/web", "--namespace=shop")
     before = plane.objects()
@@ -211,7 +217,7 @@ def test_newer_objects_stay_unless_they_are_to_be_replaced(plane: ControlPlane) 
     assert plane.objects()["ConfigMap/shop/prices"]["data"]["tea"] == "3"
 
 
-def test_a_service_gets_a_new_port_only_if_its_own_is_taken(plane: ControlPlane) -> None:
+def test_service_gets_new_port_or_address_only_on_conflict(plane: ControlPlane) -> None:
     address = get(plane, "service/web")["spec"]["clusterIP"]
     plane.kubectl("delete", "service/web", "--namespace=shop")
     plane.kubectl("create", "service", "nodeport", "thief", "--tcp=80", "--node-port=30080")
@@ -231,7 +237,7 @@ def test_a_service_gets_a_new_port_only_if_its_own_is_taken(plane: ControlPlane)
     assert recover(plane, "svc/web", "-n", "shop", "--confirm", NAME).code == 0
 
 
-def test_what_the_api_server_refuses_is_said_before_and_after(plane: ControlPlane) -> None:
+def test_api_server_rejection_is_reported_and_retry_succeeds(plane: ControlPlane) -> None:
     plane.kubectl("delete", "configmap/settings", "--namespace=shop")
     create(plane, "ResourceQuota", "none", spec={"hard": {"configmaps": "0"}})
     plane.kubectl("wait", "--for=jsonpath={.status.hard.configmaps}=0", "quota/none", "--namespace=shop")
@@ -261,7 +267,7 @@ def test_encrypted_objects_are_read_with_their_keys(plane: ControlPlane) -> None
     assert CBOR + b"\xa5" in (plane.folder / "snapshot.db").read_bytes(), "the workflow is stored as CBOR"
 
 
-def test_a_server_address_with_a_path_is_followed(plane: ControlPlane, tmp_path: Path) -> None:
+def test_server_url_with_path_prefix_is_supported(plane: ControlPlane, tmp_path: Path) -> None:
     """`kubectl proxy` stands in for Rancher, which serves each cluster below a path."""
     plane.kubectl("delete", "configmap/prices", "--namespace=shop")
     (port,), path = free_ports(1), "/k8s/clusters/c-1"
@@ -277,7 +283,7 @@ def test_a_server_address_with_a_path_is_followed(plane: ControlPlane, tmp_path:
     assert get(plane, "cm/prices")
 
 
-def test_a_snapshot_of_another_cluster_needs_an_override(plane: ControlPlane, tmp_path: Path) -> None:
+def test_snapshot_of_another_cluster_needs_override(plane: ControlPlane, tmp_path: Path) -> None:
     with ControlPlane(tmp_path, plane.programs, "--service-cluster-ip-range=10.200.0.0/16") as other:
         words = ("svc/web", "-n", "shop", "--confirm", NAME)
         ended = recover(plane, *words, kubeconfig=other.kubeconfig)
@@ -288,7 +294,7 @@ def test_a_snapshot_of_another_cluster_needs_an_override(plane: ControlPlane, tm
         assert get(other, "service/web")["spec"]["clusterIP"].startswith("10.200.")
 
 
-def test_finished_work_comes_back_only_by_name(plane: ControlPlane) -> None:
+def test_finished_workloads_are_recovered_only_by_name(plane: ControlPlane) -> None:
     for namespace in ("one", "two"):
         plane.kubectl("create", "namespace", namespace)
         create(plane, "ConfigMap", "kept", namespace=namespace)
@@ -299,14 +305,18 @@ def test_finished_work_comes_back_only_by_name(plane: ControlPlane) -> None:
 
     ended = recover(plane, "-n", "one", "-n", "two", "--confirm", NAME, snapshot="work.db")
     assert (ended.code, "workflows.flows.example.org one/done" in ended.err) == (0, True), ended
-    assert [bool(get(plane, *it)) for it in (("cm/kept", "one"), ("cm/kept", "two"), ("wf/done", "one"))] == [1, 1, 0]
+    assert [bool(get(plane, *target)) for target in (("cm/kept", "one"), ("cm/kept", "two"), ("wf/done", "one"))] == [
+        1,
+        1,
+        0,
+    ]
     assert recover(plane, "wf/done", "-n", "one", "--confirm", NAME, snapshot="work.db").code == 0
     assert get(plane, "wf/done", "one")
     hint = recover(plane, "crd/workflows.flows.example.org", "--dry-run", snapshot="work.db").out
     assert "orchestrator recover workflows.flows.example.org --kubeconfig" in hint
 
 
-def test_the_namespace_itself_is_compared_and_a_token_needs_its_account(plane: ControlPlane) -> None:
+def test_namespace_object_is_compared_and_token_needs_its_service_account(plane: ControlPlane) -> None:
     plane.kubectl("create", "namespace", "meshed")
     plane.kubectl("label", "namespace/meshed", "injection=on")
     plane.kubectl("create", "serviceaccount", "ci", "--namespace=meshed")
@@ -322,7 +332,7 @@ def test_the_namespace_itself_is_compared_and_a_token_needs_its_account(plane: C
     assert get(plane, "namespace/meshed")["metadata"]["labels"]["injection"] == "on"
 
 
-def test_a_snapshot_taken_during_the_deletion_is_refused(plane: ControlPlane) -> None:
+def test_snapshot_taken_during_deletion_is_refused(plane: ControlPlane) -> None:
     plane.kubectl("create", "namespace", "going")
     create(plane, "ConfigMap", "slow", namespace="going")
     finalizers = ("patch", "cm/slow", "--namespace=going", "--type=merge", "--patch")
@@ -338,7 +348,7 @@ def test_a_snapshot_taken_during_the_deletion_is_refused(plane: ControlPlane) ->
     assert (ended.code, bool(get(plane, "cm/slow", "going"))) == (0, True), ended
 
 
-def test_missing_cluster_wide_objects_are_named_with_their_command(plane: ControlPlane) -> None:
+def test_missing_cluster_scoped_objects_are_reported_with_recovery_command(plane: ControlPlane) -> None:
     plane.kubectl("apply", f"--filename={MANIFESTS}/needy.yml")
     plane.kubectl("wait", "--for=jsonpath={.status.phase}=Bound", "pvc/copy", "--namespace=needy", "--timeout=90s")
     plane.snapshot(plane.folder / "needy.db")
@@ -357,7 +367,7 @@ def test_missing_cluster_wide_objects_are_named_with_their_command(plane: Contro
     assert recover(plane, "-n", "needy", "--confirm", NAME, snapshot="needy.db").code == 0
 
 
-class _Allowing(BaseHTTPRequestHandler):
+class _AllowAllWebhook(BaseHTTPRequestHandler):
     def do_POST(self) -> None:
         review = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
         body = json.dumps({**review, "request": None, "response": {"uid": review["request"]["uid"], "allowed": True}})
@@ -367,7 +377,7 @@ class _Allowing(BaseHTTPRequestHandler):
         self.wfile.write(body.encode())
 
 
-def test_an_object_waits_for_its_webhook(plane: ControlPlane) -> None:
+def test_object_is_retried_until_its_webhook_responds(plane: ControlPlane) -> None:
     """A loopback server stands in for the webhook's pod: it starts when its Deployment has been recovered."""
     plane.kubectl("create", "namespace", "hooked")
     plane.kubectl("create", "deployment", "hook", "--image=none", "--namespace=hooked")
@@ -396,7 +406,7 @@ def test_an_object_waits_for_its_webhook(plane: ControlPlane) -> None:
     with ThreadPoolExecutor() as threads:
         running = threads.submit(recover, plane, *words, snapshot="hooked.db")
         wait_until(lambda: get(plane, "deployment/hook", "hooked"))
-        with ThreadingHTTPServer(("127.0.0.1", port), _Allowing) as server:
+        with ThreadingHTTPServer(("127.0.0.1", port), _AllowAllWebhook) as server:
             server.socket = tls.wrap_socket(server.socket, server_side=True)
             threads.submit(server.serve_forever)
             try:
@@ -407,7 +417,7 @@ def test_an_object_waits_for_its_webhook(plane: ControlPlane) -> None:
     assert (ended.code, bool(get(plane, "cm/checked", "hooked"))) == (0, True), ended
 
 
-def test_a_master_asks_its_own_api_server(plane: ControlPlane, tmp_path: Path) -> None:
+def test_recover_over_ssh_uses_api_server_of_master(plane: ControlPlane, tmp_path: Path) -> None:
     before = plane.objects()
     plane.kubectl("delete", "namespace", "shop", "--timeout=120s")
     plane.kubectl("delete", "crd/widgets.example.com")
@@ -423,14 +433,14 @@ def test_a_master_asks_its_own_api_server(plane: ControlPlane, tmp_path: Path) -
     assert "refused" not in ended.err
     assert (shown.code, "tea:" in shown.out) == (0, True), shown
     plane.wait_for_shop()
-    found = changes(before, plane.objects())
-    of_definition = {"CustomResourceDefinition//widgets.example.com", "APIService//v1.example.com"}
-    assert {key for key in found if not _are_made_again(key)} == of_definition, found
-    assert all(found[key] == {"another object of that name"} for key in of_definition)
+    remaining = changes(before, plane.objects())
+    crd_objects = {"CustomResourceDefinition//widgets.example.com", "APIService//v1.example.com"}
+    assert {key for key in remaining if not _has_generated_name(key)} == crd_objects, remaining
+    assert all(remaining[key] == {"another object of that name"} for key in crd_objects)
 
 
 def _inventory(plane: ControlPlane, server: Sshd, folder: Path) -> Path:
-    """This machine as a master of kubeadm: the manifest of its API server names the port and the keys."""
+    """Write an inventory with this machine as a kubeadm master, whose manifest gives the API port and the keys."""
     (folder / "manifests").mkdir()
     keys = f"--encryption-provider-config={plane.folder}/encryption.yml"
     container = {"name": "kube-apiserver", "command": ["kube-apiserver", f"--secure-port={plane.port}", keys]}

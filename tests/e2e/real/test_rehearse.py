@@ -21,7 +21,7 @@ from tests.support.watching import is_running, paths_below, started, wait_until
 PROGRAMS = build_kubernetes(Versions())
 SECRET = "MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5MDE="
 GADGET = "{apiVersion: example.com/v1alpha1, kind: Gadget, metadata: {name: gadget-%d}}\n"
-OF_A_BETA_API = """apiVersion: admissionregistration.k8s.io/v1beta1
+BETA_OBJECT = """apiVersion: admissionregistration.k8s.io/v1beta1
 kind: MutatingAdmissionPolicyBinding
 metadata: {name: beta}
 spec: {policyName: none}
@@ -39,10 +39,10 @@ resources:
 
 @pytest.fixture(scope="module")
 def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """`snapshot.db` of a cluster with encrypted Secrets and a custom resource, and its `encryption.yml`.
+    """A directory with the `snapshot.db` and `encryption.yml` of a cluster with encrypted Secrets and a CRD.
 
-    Its keys have another prefix, and one kind is not in the preferred version of its group. `beta.db` has one more
-    object, which needs a beta API.
+    The cluster uses a non-default etcd prefix, and one kind is not in the preferred version of its group. `beta.db` has
+    one more object, which needs a beta API.
     """
     folder = tmp_path_factory.mktemp("plane")
     (folder / "encryption.yml").write_text(CONFIGURATION % SECRET)
@@ -59,7 +59,7 @@ def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
         plane.kubectl("create", "--validate=false", f"--filename={folder}/gadgets.yml")
         plane.kubectl("apply", f"--filename={MANIFESTS}/widget.yml")
         plane.snapshot(folder / "snapshot.db")
-        plane.kubectl("create", "--filename=-", stdin=OF_A_BETA_API)
+        plane.kubectl("create", "--filename=-", stdin=BETA_OBJECT)
         plane.snapshot(folder / "beta.db")
     return folder
 
@@ -79,10 +79,10 @@ def rehearse(folder: Path, home: Path, *words: str) -> subprocess.CompletedProce
 def test_every_object_is_listed(folder: Path, tmp_path: Path) -> None:
     ended = rehearse(folder, tmp_path / "home", f"--encryption-config={folder}/encryption.yml", "--json")
     assert ended.returncode == 0, ended.stderr
-    found = json.loads(ended.stdout)
-    assert (found["is_good"], found["api"]["faults"], found["api"]["unread"]) == (True, [], [])
-    assert found["api"]["resources"] > 50
-    assert found["api"]["objects"] > GADGETS + 100
+    result = json.loads(ended.stdout)
+    assert (result["is_good"], result["api"]["faults"], result["api"]["unread"]) == (True, [], [])
+    assert result["api"]["resources"] > 50
+    assert result["api"]["objects"] > GADGETS + 100
 
 
 def test_encrypted_objects_need_the_masters_configuration(folder: Path, tmp_path: Path) -> None:
@@ -104,14 +104,14 @@ def test_nothing_is_left_if_the_command_is_killed(folder: Path, tmp_path: Path) 
 def test_host_lists_every_object_with_its_own_api_server(folder: Path, real: Real, laptop: Laptop) -> None:
     host, keys = real.hosts.servers[-1].name, "/root/encryption.yml"
     real.machines.write(host, keys, CONFIGURATION % SECRET)
-    own = real.machines.exec(host, ["pgrep", "-x", "kube-apiserver"])
+    live_pids = real.machines.exec(host, ["pgrep", "-x", "kube-apiserver"])
     etcd = () if real.hosts.servers == real.hosts.masters else ("--etcd", snapshots.BINARIES)
     options = ("-i", real.inventory, "--on", host, "--api", "--encryption-config", f"{host}:{keys}", *etcd)
     ended = laptop.run("rehearse", folder / "snapshot.db", *options, "--json")
     assert ended.code == 0, ended
     api = json.loads(ended.out)["api"]
     assert (api["faults"], api["objects"] > GADGETS + 100) == ([], True)
-    assert real.machines.exec(host, ["pgrep", "-x", "kube-apiserver"]) == own
+    assert real.machines.exec(host, ["pgrep", "-x", "kube-apiserver"]) == live_pids
     assert real.machines.exec(host, ["ls", "/var/lib/orchestrator/rehearsal"]).split() == [
         "attempt",
         "reserve",
@@ -119,7 +119,7 @@ def test_host_lists_every_object_with_its_own_api_server(folder: Path, real: Rea
     ]
 
 
-def test_program_that_only_has_the_name_of_an_api_server_is_not_run(folder: Path, real: Real, laptop: Laptop) -> None:
+def test_binary_merely_named_kube_apiserver_is_not_run(folder: Path, real: Real, laptop: Laptop) -> None:
     host = real.hosts.workers[0].name
     start = "cp /bin/sleep /root/kube-apiserver && systemd-run --unit=impostor /root/kube-apiserver 600"
     real.machines.shell(host, start)

@@ -1,4 +1,4 @@
-"""Runs cut short on real Kubernetes, and what leads back: resume, abort, rollback, reinit, lost members."""
+"""Recovery from interrupted runs and lost members on real Kubernetes: resume, abort, rollback and reinit."""
 
 from __future__ import annotations
 
@@ -16,25 +16,25 @@ from tests.e2e.real.onlookers import outlived
 from tests.e2e.real.scene import Scene
 
 
-def test_restore_and_its_rollback_are_resumed_from_empty_homes(scene: Scene, tmp_path: Path) -> None:
+def test_restore_and_rollback_are_resumed_from_fresh_laptops(scene: Scene, tmp_path: Path) -> None:
     """The laptop dies in five phases of the restore, and in three of the rollback."""
     _resume_elsewhere(scene, tmp_path / "restore", scene.restore, ("stop", "down", "commit", "start", "api"))
-    scene.ends_restored()
+    scene.assert_restored()
 
     plans = scene.real.machines.shell(scene.real.hosts.masters[0].name, "ls -d /var/lib/orchestrator/*/plan.json")
-    newest, began_s = max(path.split("/")[-2] for path in plans.split()), time.time()
+    newest, started_s = max(path.split("/")[-2] for path in plans.split()), time.time()
     _resume_elsewhere(scene, tmp_path / "rollback", ("rollback", newest, *scene.confirmed), ("down", "start", "api"))
-    scene.ends_as_before()
-    scene.ends_with_new_containers(began_s)
+    scene.assert_as_before()
+    scene.assert_new_containers(started_s)
     assert outlived(scene.real) == []
 
 
 @pytest.mark.soak
 def test_aborted_restore_leaves_everything_as_before(scene: Scene, laptop: Laptop, tmp_path: Path) -> None:
-    scene.dies_at("commit", laptop, *scene.restore)
+    scene.crash_at("commit", laptop, *scene.restore)
     aborted = Laptop(tmp_path / "other", None).run("abort", *scene.confirmed)
     assert aborted.code == 0, aborted
-    scene.ends_as_before()
+    scene.assert_as_before()
     assert outlived(scene.real) == []
 
 
@@ -42,47 +42,47 @@ def test_aborted_restore_leaves_everything_as_before(scene: Scene, laptop: Lapto
 def test_leader_without_data_is_reinitialized(scene: Scene, laptop: Laptop) -> None:
     leader = scene.real.leader()
     scene.real.destroy_data(leader)
-    if scene.real.layout.etcd_is_unit:  # systemd starts it again, and it copies the others' data by itself
+    if scene.real.layout.etcd_is_unit:  # otherwise systemd restarts etcd, which copies the others' data on its own
         scene.real.machines.shell(leader, f"systemctl stop etcd; rm -rf {scene.real.layout.data}/member")
     another = next(host.name for host in scene.real.hosts.servers if host.name != leader)
     scene.real.wait(lambda: scene.texts(another) == scene.later, "the others' answer")
     joined = laptop.run("reinit", leader, *scene.confirmed)
     assert joined.code == 0, joined
-    scene.ends_as_before()
+    scene.assert_as_before()
     assert len(scene.real.etcdctl("member", "list")["members"]) == len(scene.real.hosts.masters)
 
 
 def test_restore_after_two_of_three_lost_their_data(scene: Scene, laptop: Laptop) -> None:
-    """Without a bump, so that pods on the worker keep old watches; the printed command ends them."""
+    """Without a revision bump, pods on the worker keep stale watches. The suggested command restarts those pods."""
     each(scene.real.hosts.masters[:2], lambda host: scene.real.destroy_data(host.name))
-    began_s, inventory = time.time(), scene.without_bump("services")
+    started_s, inventory = time.time(), scene.without_bump("services")
     restored = laptop.run(*scene.restore_by(inventory))
-    if scene.real.layout.name == "kublr":  # where the restart of the services ends every container
+    if scene.real.layout.name == "kublr":  # on Kublr, restarting the services restarts every container
         assert restored.code == 0, restored
     else:
         assert (restored.code, "on worker-1 kept watches" in restored.error) == (10, True), restored
         assert restored.next_step == f"orchestrator restart-workers -i {inventory} --restart pods"
         ended = laptop.run(*restored.next_step.split()[1:], "--confirm", scene.real.machines.name)
         assert ended.code == 0, ended
-    scene.ends_restored()
-    scene.ends_with_new_containers(began_s)
+    scene.assert_restored()
+    scene.assert_new_containers(started_s)
 
 
 @pytest.mark.soak
-def test_restore_outlives_a_master_that_loses_power(scene: Scene, laptop: Laptop, tmp_path: Path) -> None:
-    """Without a bump: every container ends."""
-    victim, began_s = scene.real.hosts.masters[1].name, time.time()
+def test_restore_survives_master_power_loss(scene: Scene, laptop: Laptop, tmp_path: Path) -> None:
+    """The restore has no revision bump, so every container is restarted."""
+    victim, started_s = scene.real.hosts.masters[1].name, time.time()
     with laptop.start(*scene.restore_by(scene.without_bump("pods"))) as process:
         process.until(" keep: ")
         scene.real.machines.kill(victim)
         threading.Timer(10, scene.real.machines.wake, (victim,)).start()
         ended = process.end()
     if ended.code != 0:
-        scene.fall_silent()
+        scene.expire_heartbeat()
         ended = Laptop(tmp_path / "other", None).run("resume", *scene.confirmed)
     assert ended.code == 0, ended
-    scene.ends_restored()
-    scene.ends_with_new_containers(began_s)
+    scene.assert_restored()
+    scene.assert_new_containers(started_s)
 
 
 def test_controllers_run_although_a_worker_is_switched_off(scene: Scene, laptop: Laptop) -> None:
@@ -95,18 +95,18 @@ def test_controllers_run_although_a_worker_is_switched_off(scene: Scene, laptop:
             for host in scene.real.hosts.servers:
                 assert machines.shell(host.name, "pgrep -cx 'kube-controller|kube-scheduler'").strip() == "2"
             process.kill()
-        scene.fall_silent()
+        scene.expire_heartbeat()
         resumed = laptop.run("resume", *scene.confirmed, "--without", worker, "--json")
         assert (resumed.code, json.loads(resumed.out)["down"]) == (0, {}), resumed
     finally:
         machines.wake(worker)
-    scene.ends_restored()
+    scene.assert_restored()
 
 
 def _resume_elsewhere(scene: Scene, homes: Path, command: Sequence[str | Path], phases: Sequence[str]) -> None:
-    """Run a command whose laptop dies in each phase. Each time another goes on that has only the inventory."""
+    """Kill the command in each phase, and each time resume from a new laptop that has only the inventory."""
     for phase in phases:
-        scene.dies_at(phase, Laptop(homes / phase, None), *command)
+        scene.crash_at(phase, Laptop(homes / phase, None), *command)
         command = ("resume", *scene.confirmed)
     ended = Laptop(homes / "last", None).run(*command)
     assert ended.code == 0, ended

@@ -1,4 +1,4 @@
-# The etcd container of a master: etcd's static programs, busybox, and the stand-in of Kublr's start-up script.
+# A master's etcd container: etcd's static binaries, busybox, and the stand-in for Kublr's start-up script.
 ARG BASE
 FROM ${BASE} AS base
 

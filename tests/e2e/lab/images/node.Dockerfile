@@ -1,4 +1,4 @@
-# A host of the lab. Keys, certificates and manifests are put in before its first start.
+# A lab host. Keys, certificates and manifests are copied in before its first start.
 ARG BASE
 FROM ${BASE} AS host
 RUN useradd --create-home --shell /bin/bash ops && useradd --create-home --shell /bin/bash admin && \
@@ -16,7 +16,7 @@ COPY node/kublr.service node/kublr-kubelet.service /etc/systemd/system/
 COPY kublr kubelet /opt/kublr/bin/
 RUN systemctl enable kublr.service
 
-# Proves that a host needs nothing of ours: beside sh, coreutils and util-linux only what busybox brings.
+# Proves that a host needs no extra software: only sh, coreutils, util-linux and what busybox provides.
 FROM node AS bare
 RUN rm -f /usr/bin/curl /usr/bin/perl* /usr/bin/*zstd* && \
     for tool in find xargs grep egrep fgrep sed awk tar gzip gunzip zcat diff cmp ps free pgrep pkill top vi; do \

@@ -1,8 +1,8 @@
-"""The lab's hosts as after kubeadm: static pods of a kubelet unit, members with addresses in their peer URLs.
+"""Convert the lab to a kubeadm layout: a kubelet unit runs static pods, and peer URLs contain IP addresses.
 
-On the first master the data directory is a mount point. Its manifest lists only its own member; each later manifest
-lists the members that existed when its master joined. The last master's pods run on containerd, the others' on
-Docker. kubelet, API server, controller-manager and scheduler are stand-ins.
+On the first master the data directory is a mount point, and the manifest lists only that master's member. Each other
+manifest lists the members that existed when its master joined. The last master's pods run on containerd, the others'
+on Docker. kubelet, API server, controller-manager and scheduler are stand-ins.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from tests.support.snapshots import make_snapshot
 HERE = Path(__file__).parent
 MANIFESTS = "/etc/kubernetes/manifests"
 IMAGE = "etcd-distroless:3.5.1"
-SEEDER = "seeder:latest"  # the same image; only containerd has it, under this name
+SEEDER = "seeder:latest"  # Docker's name for IMAGE on the master where only containerd has the original name
 PODS = ("etcd.yaml", "kube-apiserver.yaml", "kube-controller-manager.yaml", "kube-scheduler.yaml")
 SHIM = "/opt/docker-by-ctr"
 ON_CONTAINERD = MASTERS[-1]
@@ -67,7 +67,7 @@ mv "$2" "$1/member"
 
 @dataclass(frozen=True, slots=True)
 class Kubeadm:
-    """A lab, turned into such a cluster, and the inventory for it."""
+    """A lab converted to the kubeadm layout, and its inventory."""
 
     lab: Lab
     inventory: Path
@@ -78,8 +78,8 @@ class Kubeadm:
     def url(self, host: Host) -> str:
         return f"https://{self.lab.addresses[host.name]}:2380"
 
-    def furnish(self) -> None:
-        """Add what the lab's hosts lack: the image, and a separate unit for kubelet."""
+    def provision(self) -> None:
+        """Install what this layout needs on the lab's hosts: the etcd image and a separate kubelet unit."""
         unit = (HERE / "kubelet.service").read_bytes()
         for host in HOSTS:
             self.lab.exec(host.name, ["sh", "-c", "cat >/etc/systemd/system/kubelet.service"], unit)
@@ -97,7 +97,7 @@ class Kubeadm:
         self.inventory.write_text(yaml.safe_dump(document, sort_keys=False))
 
     def reset(self, snapshot: Path) -> None:
-        """Reset every host, give it the data of the snapshot, and start it."""
+        """Reset every host, restore the snapshot on the masters, and start the cluster."""
         each(HOSTS, lambda host: self.lab.exec(host.name, ["sh", "-c", _STOP]))
         conf = standin_conf(self.lab.addresses).encode()
         each(HOSTS, lambda host: self.lab.exec(host.name, ["sh", "-c", "cat >/etc/kublr/standin.conf"], conf))
@@ -118,8 +118,8 @@ class Kubeadm:
     def pods(self, host: Host) -> set[str]:
         """Return the names of the running containers."""
         if host is ON_CONTAINERD:
-            told = self.lab.exec(host.name, [f"{SHIM}/docker", "ps"]).splitlines()
-            return {line.split("_")[1] for line in told if line.endswith(" running")}
+            lines = self.lab.exec(host.name, [f"{SHIM}/docker", "ps"]).splitlines()
+            return {line.split("_")[1] for line in lines if line.endswith(" running")}
         names = self.lab.exec(host.name, ["docker", "ps", "--format", "{{.Names}}"]).split()
         return {name.split("_")[1] for name in names}
 
@@ -163,6 +163,6 @@ class Kubeadm:
             self.lab.exec(host.name, ["sh", "-c", f"cat >{part} && mv {part} {MANIFESTS}/{file}"], text.encode())
 
 
-def snapshot_of(lab: Lab) -> Path:
-    """Return the snapshot that the cluster begins with."""
+def initial_snapshot(lab: Lab) -> Path:
+    """Return the snapshot with the cluster's initial data."""
     return make_snapshot(lab.folder / "snapshots", keys=2000, value_bytes=1024)

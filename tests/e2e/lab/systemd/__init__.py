@@ -1,7 +1,7 @@
-"""The lab's hosts with etcd as a systemd unit.
+"""Convert the lab to a layout with etcd as a systemd unit.
 
-The second master has a configuration file and a separate mount for the log; the others have etcd as in Debian's
-package. The API servers are stand-ins: units on the masters or on separate hosts, each with a scheduler's unit.
+The second master has a configuration file and a separate mount for the WAL. The others run etcd as Debian's package
+does. The API servers are stand-in units on the masters or on separate hosts, each next to a scheduler unit.
 """
 
 from __future__ import annotations
@@ -24,10 +24,10 @@ HERE = Path(__file__).parent
 DATA = "/mnt/master-pd/etcd"
 MEMBER = f"{DATA}/default/member"
 WAL = f"{DATA}/wal"  # only on BY_FILE
-_DISK = f"{SEED}/wal-disk"  # not on the data's volume
+_DISK = f"{SEED}/wal-disk"  # outside the data volume
 UNITS = ("kube-scheduler", "kube-apiserver", "etcd")
-BY_FILE = MASTERS[1]
-OURS = Tools()
+CONFIG_FILE_MASTER = MASTERS[1]
+DEFAULT_TOOLS = Tools()
 _USER = "id etcd >/dev/null 2>&1 || useradd --system --home-dir /var/lib/etcd --shell /usr/sbin/nologin etcd"
 _STOP = f"""set -eu
 systemctl stop {" ".join(UNITS)} 2>/dev/null || true
@@ -40,7 +40,7 @@ systemctl reset-failed
 mkdir -p -m 0700 {DATA} /etc/etcd
 chmod 0755 /etc/etcd
 """
-_END = """set -eu
+_DISABLE_KUBLR = """set -eu
 systemctl disable --quiet --now kublr kublr-kubelet 2>/dev/null || true
 docker ps -aq | xargs -r docker rm -f >/dev/null
 systemctl disable --quiet --now docker docker.socket 2>/dev/null || true
@@ -53,7 +53,7 @@ chown -R etcd: /etc/etcd/pki
 
 @dataclass(frozen=True, slots=True)
 class Systemd:
-    """A lab, turned into such a cluster, and the inventory for it."""
+    """A lab converted to the systemd layout, and its inventory."""
 
     lab: Lab
     inventory: Path
@@ -65,44 +65,46 @@ class Systemd:
     def initial_cluster(self) -> str:
         return ",".join(f"{master.name}={self.url(master)}" for master in MASTERS)
 
-    def furnish(self) -> None:
-        """Add what the lab's hosts lack: the user, the certificates, and the API server's Python."""
-        made = run(["docker", "create", "kube-apiserver:standin"]).strip()
-        tree = _below(
-            "opt/apiserver", subprocess.run(["docker", "export", made], check=True, capture_output=True).stdout
+    def provision(self) -> None:
+        """Install what this layout needs on the hosts: the etcd user, certificates, and the API server's Python."""
+        container = run(["docker", "create", "kube-apiserver:standin"]).strip()
+        tree = _prefix_paths(
+            "opt/apiserver", subprocess.run(["docker", "export", container], check=True, capture_output=True).stdout
         )
-        run(["docker", "rm", made])
+        run(["docker", "rm", container])
         pki = self._archive(MASTERS[0], "/etc/kubernetes/pki")
         for host in HOSTS:
             run(["docker", "cp", "-", f"{self.lab.container(host.name)}:/"], tree)
             if host in WORKERS:
                 run(["docker", "cp", "-", f"{self.lab.container(host.name)}:/etc/kubernetes"], pki)
-            self.lab.exec(host.name, ["sh", "-c", f"{_END}{_USER}\n{_PKI}"])
+            self.lab.exec(host.name, ["sh", "-c", f"{_DISABLE_KUBLR}{_USER}\n{_PKI}"])
 
     def _archive(self, host: Host, path: str) -> bytes:
         argv = ["docker", "cp", f"{self.lab.container(host.name)}:{path}", "-"]
         return subprocess.run(argv, check=True, capture_output=True).stdout
 
-    def reset(self, snapshot: Path, tools: Tools = OURS, *, apart: bool = False) -> None:
-        """Reset every host, give it that etcd and the data of the snapshot, and start it. With ``apart``, the API
-        servers are on separate hosts."""
+    def reset(self, snapshot: Path, tools: Tools = DEFAULT_TOOLS, *, apart: bool = False) -> None:
+        """Reset every host, install the given etcd, restore the snapshot, and start the cluster.
+
+        With ``apart``, the API servers run on separate hosts.
+        """
         each(HOSTS, lambda host: self.lab.exec(host.name, ["sh", "-c", _STOP]))
         conf = standin_conf(self.lab.addresses).encode()
         each(HOSTS, lambda host: self.lab.exec(host.name, ["sh", "-c", "cat >/etc/kublr/standin.conf"], conf))
         each(MASTERS, lambda host: self._install(host, tools))
         each(MASTERS, lambda host: self._restore(host, snapshot, tools))
         each(MASTERS, self._configure)
-        self._declare(apart)
+        self._write_inventory(apart)
         each(MASTERS, lambda host: self._start(host, "etcd"))
-        each(self.api_hosts(apart), self._serve)
+        each(self.api_hosts(apart), self._start_control_plane)
         wait(lambda: self.is_healthy(apart), "a healthy cluster")
 
-    def leave_alone(self, master: Host) -> None:
-        """Make this master a new cluster without Kubernetes, with all of etcd's defaults."""
+    def make_standalone(self, master: Host) -> None:
+        """Turn this master into a new single-member cluster with etcd's defaults and without Kubernetes."""
         each(HOSTS, lambda host: self.lab.exec(host.name, ["sh", "-c", _STOP]))
         self.lab.exec(master.name, ["chown", "etcd:", DATA])
-        self._put(master, "/etc/systemd/system/etcd.service", (HERE / "etcd.service").read_text())
-        self._put(master, "/etc/default/etcd", f"ETCD_DATA_DIR={DATA}/default\n")
+        self._write_template(master, "/etc/systemd/system/etcd.service", (HERE / "etcd.service").read_text())
+        self._write_template(master, "/etc/default/etcd", f"ETCD_DATA_DIR={DATA}/default\n")
         self.lab.exec(master.name, ["sh", "-c", "systemctl daemon-reload && systemctl start etcd"])
         document = yaml.safe_load(self.inventory.read_text())
         document["masters"]["hosts"] = {master.name: document["masters"]["hosts"][master.name]}
@@ -112,7 +114,7 @@ class Systemd:
         return WORKERS if apart else MASTERS
 
     def is_healthy(self, apart: bool) -> bool:
-        """Whether every member answers with a leader, and every API server is ready."""
+        """Return whether every member has a leader and every API server is ready."""
         try:
             for master in MASTERS:
                 self.lab.etcdctl("endpoint", "health", host=master.name)
@@ -121,14 +123,14 @@ class Systemd:
             return False
 
     def is_ready(self, host: Host) -> bool:
-        ask = ["curl", "-sk", "--max-time", "5", f"{self.url(host, 6443)}/readyz"]
-        return subprocess.run(ask, capture_output=True, check=False).stdout == b"ok"
+        curl = ["curl", "-sk", "--max-time", "5", f"{self.url(host, 6443)}/readyz"]
+        return subprocess.run(curl, capture_output=True, check=False).stdout == b"ok"
 
     def active(self, host: Host, *units: str) -> list[str]:
         """Return the state of each of these units."""
         return self.lab.exec(host.name, ["sh", "-c", f"systemctl is-active {' '.join(units)} || true"]).split()
 
-    def _put(self, host: Host, path: str, text: str) -> None:
+    def _write_template(self, host: Host, path: str, text: str) -> None:
         values = {
             "HOST": host.name,
             "ADDRESS": self.lab.addresses[host.name],
@@ -142,41 +144,41 @@ class Systemd:
     def _install(self, host: Host, tools: Tools) -> None:
         self.lab.exec(host.name, ["sh", "-c", "rm -f /usr/bin/etcd /usr/bin/etcdctl /usr/bin/etcdutl"])
         for path in {tools.etcd, tools.status}:
-            run(["docker", "cp", str(path), f"{self.lab.container(host.name)}:/usr/bin/{_name(path)}"])
+            run(["docker", "cp", str(path), f"{self.lab.container(host.name)}:/usr/bin/{_installed_name(path)}"])
 
     def _restore(self, host: Host, snapshot: Path, tools: Tools) -> None:
         run(["docker", "cp", str(snapshot), f"{self.lab.container(host.name)}:{SEED}/snapshot.db"])
-        wal = f" --wal-dir={_DISK}" if host is BY_FILE else ""
+        wal = f" --wal-dir={_DISK}" if host is CONFIG_FILE_MASTER else ""
         restore = (
-            f"{_name(tools.status)} snapshot restore {SEED}/snapshot.db"
+            f"{_installed_name(tools.status)} snapshot restore {SEED}/snapshot.db"
             f" --data-dir={DATA}/default{wal} --name={host.name}"
             f" --initial-cluster={self.initial_cluster} --initial-cluster-token=systemd-lab"
             f" --initial-advertise-peer-urls={self.url(host)} && chown -R etcd: {DATA} && rm {SEED}/snapshot.db"
         )
         self.lab.exec(host.name, ["sh", "-c", f"export ETCDCTL_API=3; {restore}"])
-        if host is BY_FILE:
+        if host is CONFIG_FILE_MASTER:
             entry = f"echo '{_DISK} {WAL} none bind 0 0' >>/etc/fstab && mount {WAL} && mkdir {WAL}/lost+found"
             self.lab.exec(host.name, ["sh", "-c", f"chown -R etcd: {_DISK} && mkdir -m 0700 {WAL} && {entry}"])
 
     def _configure(self, host: Host) -> None:
         units = "/etc/systemd/system"
-        self._put(host, f"{units}/etcd.service", (HERE / "etcd.service").read_text())
-        if host is BY_FILE:
-            self._put(host, "/etc/etcd/etcd.conf.yml", (HERE / "etcd.conf.yml").read_text())
-            self._put(host, f"{units}/etcd.service.d/10-config.conf", (HERE / "config.conf").read_text())
+        self._write_template(host, f"{units}/etcd.service", (HERE / "etcd.service").read_text())
+        if host is CONFIG_FILE_MASTER:
+            self._write_template(host, "/etc/etcd/etcd.conf.yml", (HERE / "etcd.conf.yml").read_text())
+            self._write_template(host, f"{units}/etcd.service.d/10-config.conf", (HERE / "config.conf").read_text())
         else:
-            self._put(host, "/etc/default/etcd", (HERE / "etcd.default").read_text())
+            self._write_template(host, "/etc/default/etcd", (HERE / "etcd.default").read_text())
 
-    def _serve(self, host: Host) -> None:
+    def _start_control_plane(self, host: Host) -> None:
         for unit in ("kube-apiserver", "kube-scheduler"):
-            self._put(host, f"/etc/systemd/system/{unit}.service", (HERE / f"{unit}.service").read_text())
+            self._write_template(host, f"/etc/systemd/system/{unit}.service", (HERE / f"{unit}.service").read_text())
             self._start(host, unit)
 
     def _start(self, host: Host, unit: str) -> None:
         enable = f"systemctl daemon-reload && systemctl enable --quiet {unit} && systemctl start --no-block {unit}"
         self.lab.exec(host.name, ["sh", "-c", enable])
 
-    def _declare(self, apart: bool) -> None:
+    def _write_inventory(self, apart: bool) -> None:
         document: dict[str, Any] = yaml.safe_load(self.lab.inventory.read_text()) | {"distribution": "systemd"}
         document["defaults"] |= {
             "key": str(self.lab.folder / "id_ed25519"),
@@ -189,7 +191,7 @@ class Systemd:
         self.inventory.write_text(yaml.safe_dump(document, sort_keys=False))
 
     def back_up(self, path: Path) -> Path:
-        """Take a backup with etcd's own program, from this machine."""
+        """Take a backup with etcdctl from this machine."""
         environment = {
             "ETCDCTL_ENDPOINTS": self.url(MASTERS[0], 2379),
             "ETCDCTL_CACERT": str(self.lab.folder / "ca.crt"),
@@ -200,13 +202,13 @@ class Systemd:
         return path
 
 
-def _name(program: Path) -> str:
-    """Return its name as installed: what is built from Go modules has its version in the name."""
+def _installed_name(program: Path) -> str:
+    """Return the binary's name without the version suffix that builds from Go modules have."""
     return program.name.partition("-")[0]
 
 
-def _below(folder: str, archive: bytes) -> bytes:
-    """Make the same tar, to unpack in that folder of the root."""
+def _prefix_paths(folder: str, archive: bytes) -> bytes:
+    """Return a copy of the tar archive with all entries moved into the given directory."""
     moved = BytesIO()
     with tarfile.open(fileobj=BytesIO(archive)) as old, tarfile.open(fileobj=moved, mode="w") as new:
         for entry in old:
@@ -217,6 +219,6 @@ def _below(folder: str, archive: bytes) -> bytes:
     return moved.getvalue()
 
 
-def snapshot_of(lab: Lab) -> Path:
-    """Return the snapshot that the cluster begins with."""
+def initial_snapshot(lab: Lab) -> Path:
+    """Return the snapshot with the cluster's initial data."""
     return make_snapshot(lab.folder / "snapshots", keys=2000, value_bytes=1024)

@@ -1,4 +1,4 @@
-# etcd's configuration file; what else the unit says does not count beside it.
+# etcd's configuration file. When it is used, etcd ignores the unit's other settings.
 name: @HOST@
 data-dir: /mnt/master-pd/etcd/default
 wal-dir: /mnt/master-pd/etcd/wal
@@ -9,7 +9,7 @@ advertise-client-urls: https://@ADDRESS@:2379
 initial-cluster: "@INITIAL_CLUSTER@"
 initial-cluster-token: systemd-lab
 initial-cluster-state: new
-# etcd 3.4 has its gateway off beside a configuration file that does not say so.
+# With a configuration file, etcd 3.4 disables its gateway unless the file enables it.
 enable-grpc-gateway: true
 heartbeat-interval: 200
 election-timeout: 1500

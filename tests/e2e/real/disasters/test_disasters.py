@@ -1,6 +1,6 @@
-"""`make test-disasters`: what people lose at night, brought back on a real cluster.
+"""`make test-disasters`: recovery from the worst losses on a real cluster.
 
-In each test a laptop dies in the middle, and another one resumes.
+In each test a laptop crashes midway, and another laptop resumes.
 """
 
 from __future__ import annotations
@@ -17,40 +17,38 @@ from tests.e2e.real.scene import Scene
 from tests.support.age_keys import make_age_key
 
 
-def test_two_files_bring_back_destroyed_masters(scene: Scene, laptop: Laptop, tmp_path: Path) -> None:
+def test_snapshot_and_secrets_archive_recover_destroyed_masters(scene: Scene, laptop: Laptop, tmp_path: Path) -> None:
     """All masters are destroyed: `put-back` and `restore` onto new machines with the old names."""
     masters, inventory = scene.real.hosts.masters, scene.real.inventory
     identity, recipient = make_age_key(tmp_path / "key.txt")
     options = ("--to", tmp_path / "backups", "--with-secrets", "--encrypt-to", recipient)
-    assert_ended(laptop.run("backup", "-i", inventory, *options))
+    assert_succeeded(laptop.run("backup", "-i", inventory, *options))
     each(masters, lambda host: reset(scene.real, host))
     (archive,) = (tmp_path / "backups").glob("*.secrets.tar.age")
     source = ("--from", archive, "--identity", identity)
-    written = scene.goes_on_elsewhere("commit", tmp_path, "put-back", "-i", inventory, *source, *confirmed(scene))
-    restore = (*shlex.split(next_command(written)), "--identity", str(identity))  # nobody told this laptop of the key
-    scene.goes_on_elsewhere("start", tmp_path, *restore, *confirmed(scene))
-    scene.ends_as_before()
+    written = scene.crash_and_resume("commit", tmp_path, "put-back", "-i", inventory, *source, *confirmed(scene))
+    restore = (*shlex.split(next_command(written)), "--identity", str(identity))  # that laptop did not know the key
+    scene.crash_and_resume("start", tmp_path, *restore, *confirmed(scene))
+    scene.assert_as_before()
 
 
-def test_one_of_three_masters_is_enough_and_the_others_join_it(scene: Scene, laptop: Laptop, tmp_path: Path) -> None:
+def test_restore_on_one_master_then_join_the_others(scene: Scene, laptop: Laptop, tmp_path: Path) -> None:
     """Two of three masters are destroyed: `restore --without`, then `join` for each new one."""
     first, *lost = scene.real.hosts.masters
     for host in lost:
         scene.real.machines.kill(host.name)
     left_out = [word for host in lost for word in ("--without", host.name, "--destroyed", host.name)]
-    assert_ended(laptop.run(*scene.restore, *left_out))
+    assert_succeeded(laptop.run(*scene.restore, *left_out))
     assert scene.texts(first.name) == scene.known
     for number, (host, phase) in enumerate(zip(lost, ("commit", "start"), strict=True), start=2):
         empty_disk(scene.real, host)
         scene.real.machines.wake(host.name)
-        scene.goes_on_elsewhere(phase, tmp_path, "join", host.name, "-i", scene.real.inventory, *confirmed(scene))
+        scene.crash_and_resume(phase, tmp_path, "join", host.name, "-i", scene.real.inventory, *confirmed(scene))
         assert len(scene.real.etcdctl("member", "list", host=first.name)["members"]) == number
-    scene.ends_restored()
+    scene.assert_restored()
 
 
-def test_salvaged_data_brings_back_a_cluster_without_quorum_or_backup(
-    scene: Scene, laptop: Laptop, tmp_path: Path
-) -> None:
+def test_salvage_recovers_cluster_without_quorum_or_backup(scene: Scene, laptop: Laptop, tmp_path: Path) -> None:
     """Two of three masters lose their data and nobody has a backup: `salvage` and `restore`."""
     *lost, _ = scene.real.hosts.masters
     for host in lost:
@@ -58,13 +56,13 @@ def test_salvaged_data_brings_back_a_cluster_without_quorum_or_backup(
         empty_disk(scene.real, host)
         scene.real.machines.wake(host.name)
     snapshot = tmp_path / "salvaged.db"
-    assert_ended(laptop.run("salvage", "-i", scene.real.inventory, "--to", snapshot))
+    assert_succeeded(laptop.run("salvage", "-i", scene.real.inventory, "--to", snapshot))
     restore = ("restore", "-i", scene.real.inventory, "--snapshot", snapshot)
-    scene.goes_on_elsewhere("commit", tmp_path, *restore, *confirmed(scene))
-    scene.ends_as_before()
+    scene.crash_and_resume("commit", tmp_path, *restore, *confirmed(scene))
+    scene.assert_as_before()
 
 
-def assert_ended(ended: Ended) -> None:
+def assert_succeeded(ended: Ended) -> None:
     assert ended.code == 0, ended
 
 
@@ -73,21 +71,21 @@ def confirmed(scene: Scene) -> tuple[str, ...]:
 
 
 def next_command(ended: Ended) -> str:
-    """The command that the last lines of a success name, without the program."""
+    """Return the arguments of the next command that a successful run suggests."""
     (line,) = (line for line in ended.out.splitlines() if line.startswith("next "))
     return line.partition(" orchestrator ")[2]
 
 
 def reset(real: Real, host: Host) -> None:
-    """What a new machine with the same packages has."""
+    """Wipe the host to the state of a new machine with the same packages."""
     real.machines.exec(host.name, ["kubeadm", "reset", "--force", "--skip-phases=remove-etcd-member"])
     if real.layout.etcd_is_unit:
         real.machines.exec(host.name, ["systemctl", "disable", "--now", "etcd"])
-    own = ("/etc/kubernetes", "/etc/ssl/etcd", "/etc/etcd.env", "/etc/systemd/system/etcd.service", real.layout.data)
-    real.machines.exec(host.name, ["sh", "-c", f"rm -rf {' '.join(own[:-1])} {own[-1]}/*; systemctl daemon-reload"])
+    paths = ("/etc/kubernetes", "/etc/ssl/etcd", "/etc/etcd.env", "/etc/systemd/system/etcd.service", real.layout.data)
+    real.machines.exec(host.name, ["sh", "-c", f"rm -rf {' '.join(paths[:-1])} {paths[-1]}/*; systemctl daemon-reload"])
 
 
 def empty_disk(real: Real, host: Host) -> None:
-    """Gives a machine without power a new disk for etcd."""
+    """Delete the etcd data of a powered-off machine, as if it had a new disk."""
     container, data = real.machines.container(host.name), f"{real.layout.data}/member"
     run(["docker", "run", "--rm", "--volumes-from", container, "--entrypoint", "rm", HOST_IMAGE, "-rf", data])

@@ -1,4 +1,4 @@
-"""A master that cannot be stopped: its old etcd, API server and controllers live on while the others are restored."""
+"""A master cannot be stopped, so its old etcd, API server and controllers run while the others are restored."""
 
 from __future__ import annotations
 
@@ -16,37 +16,37 @@ MANIFESTS = "/etc/kubernetes/manifests"
 
 def test_late_master_is_restored_afterwards(scene: Scene, laptop: Laptop, tmp_path: Path) -> None:
     """One master cannot be stopped: `restore` with `late_master: quorum`, then `resume`."""
-    _restore_without_the_last(scene, laptop)
-    resumed = _elsewhere(scene, tmp_path, "resume")
+    _restore_with_late_master(scene, laptop)
+    resumed = _run_on_other_laptop(scene, tmp_path, "resume")
     assert resumed.code == 0, resumed
-    scene.ends_restored()
+    scene.assert_restored()
 
 
-def test_late_master_is_taken_back(scene: Scene, laptop: Laptop, tmp_path: Path) -> None:
+def test_restore_with_late_master_is_undone(scene: Scene, laptop: Laptop, tmp_path: Path) -> None:
     """One master cannot be stopped: `restore` with `late_master: quorum`, then `rollback` or `abort`."""
-    has_gone_on = _restore_without_the_last(scene, laptop)
-    undone = _elsewhere(scene, tmp_path, "rollback" if has_gone_on else "abort")
+    others_started = _restore_with_late_master(scene, laptop)
+    undone = _run_on_other_laptop(scene, tmp_path, "rollback" if others_started else "abort")
     assert undone.code == 0, undone
-    scene.ends_as_before()
+    scene.assert_as_before()
 
 
-def _restore_without_the_last(scene: Scene, laptop: Laptop) -> bool:
-    """Returns whether the others serve. Only kubeadm's API servers use no member but their own."""
+def _restore_with_late_master(scene: Scene, laptop: Laptop) -> bool:
+    """Restore, and return whether the other masters serve. Only kubeadm's API servers use just their local member."""
     real, late = scene.real, scene.real.hosts.masters[-1].name
     real.machines.shell(late, f"mount --bind -o ro {MANIFESTS} {MANIFESTS}")
     ended = laptop.run(*scene.restore_by(scene.with_policies("late", {"late_master": "quorum"})))
     real.machines.shell(late, f"umount {MANIFESTS}")
-    goes_on = real.layout.name == "kubeadm"
-    assert (ended.code, f"{late} is not started yet" in ended.error) == (10, goes_on), ended
-    if goes_on:
+    others_start = real.layout.name == "kubeadm"
+    assert (ended.code, f"{late} is not started yet" in ended.error) == (10, others_start), ended
+    if others_start:
         assert "may still show the old data" in ended.err
         assert f"on every master but {late}" in laptop.run("status", "-i", real.inventory).out
         assert [scene.texts(host.name) for host in real.hosts.masters[:-1]] == [scene.known] * 2
-        _shows_old_data_at_most(scene, late)
-    return goes_on
+        _assert_only_stale_reads(scene, late)
+    return others_start
 
 
-def _shows_old_data_at_most(scene: Scene, late: str) -> None:
+def _assert_only_stale_reads(scene: Scene, late: str) -> None:
     real = scene.real
     assert not real.ready(late)
     try:
@@ -54,11 +54,11 @@ def _shows_old_data_at_most(scene: Scene, late: str) -> None:
     except LabError as error:  # Kubernetes 1.34 refuses once its cache has lost the watch
         assert "storage is (re)initializing" in str(error)
     else:
-        assert {it["metadata"]["name"] for it in json.loads(cached)["items"]} == scene.later.keys()
+        assert {item["metadata"]["name"] for item in json.loads(cached)["items"]} == scene.later.keys()
     with pytest.raises(LabError):
         real.kubectl("delete", f"--raw=/api/v1/namespaces/{NAMESPACE}/configmaps/known-20", host=late)
 
 
-def _elsewhere(scene: Scene, homes: Path, command: str) -> Ended:
-    scene.fall_silent()
+def _run_on_other_laptop(scene: Scene, homes: Path, command: str) -> Ended:
+    scene.expire_heartbeat()
     return Laptop(homes / "other", None).run(command, "-i", scene.real.inventory, "--confirm", scene.real.machines.name)

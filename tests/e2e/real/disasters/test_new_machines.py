@@ -1,4 +1,4 @@
-"""The machines are replaced by others, and a new cluster is there: docs/new-machines.md, step by step."""
+"""A restore onto a new cluster on replacement machines, following docs/new-machines.md step by step."""
 
 from __future__ import annotations
 
@@ -13,24 +13,24 @@ from tests.e2e.real.scene import Scene
 MASTERS = tuple(Host(f"new-{number}", 30 + number) for number in range(1, 6))
 HOSTS = Hosts(masters=MASTERS, servers=MASTERS, workers=(Host("new-worker", 41),))
 SUBNET = "172.30.89"
-EXPECTED = ("--override", "other-cluster")
-"""Beside `quorum-healthy`: the new cluster is another one."""
+OTHER_CLUSTER = ("--override", "other-cluster")
+"""Needed in addition to `quorum-healthy`, because the snapshot comes from a different cluster."""
 
 
-def test_five_masters_with_other_names_take_a_snapshot_of_three(scene: Scene, laptop: Laptop, tmp_path: Path) -> None:
-    """All machines are replaced, by more and with other names: `restore` onto a new cluster."""
+def test_three_master_snapshot_is_restored_on_five_new_masters(scene: Scene, laptop: Laptop, tmp_path: Path) -> None:
+    """All machines are replaced by more machines with different names: `restore` onto a new cluster."""
     machines = replace(scene.real.machines, name=f"{scene.real.machines.name}-new", subnet=SUBNET, hosts=HOSTS)
     old_nodes = [host.name for host in scene.real.hosts.nodes]
     scene.real.down()
     new = replace(scene, real=replace(scene.real, machines=machines))
     try:
         new.real.up()
-        new.dies_at("commit", Laptop(tmp_path / "dies", None), *new.restore, *EXPECTED)
+        new.crash_at("commit", Laptop(tmp_path / "dies", None), *new.restore, *OTHER_CLUSTER)
         ended = laptop.run("resume", "-i", new.real.inventory, "--confirm", machines.name)
-        # The Nodes of the old machines are in the snapshot, and silent.
+        # The snapshot contains the old machines' Nodes, which never report again.
         assert (ended.code, "etcd is proven, the API is not" in ended.error) == (20, True), ended
         new.real.kubectl("delete", "node", *old_nodes)
-        new.ends_restored("kube-root-ca.crt")  # the new machines have a new authority
+        new.assert_restored("kube-root-ca.crt")  # the new machines have a new CA
         assert len(new.real.etcdctl("member", "list")["members"]) == len(MASTERS)
     finally:
         new.real.down()

@@ -1,5 +1,5 @@
-# A host of the real lab: what lab-host has, and what kubelet and containerd want on a machine. Kubernetes itself is
-# bound in from the cache of built programs.
+# A host of the real lab: lab-host plus what kubelet and containerd need. The Kubernetes binaries are bind-mounted
+# from the build cache.
 FROM lab-host
 RUN sed -i 's/^hosts:.*/hosts: files dns/' /etc/nsswitch.conf && \
     apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -qq -y --no-install-recommends \

@@ -1,6 +1,6 @@
 #!/bin/sh
-# Makes a container into what kubelet takes for a machine, before containerd and kubelet start. Nothing of the real
-# machine changes: values that kubelet wants in /proc/sys are files bound over it.
+# Makes a container look like a machine to kubelet, before containerd and kubelet start. The real machine does not
+# change: the /proc/sys values that kubelet needs are files that are bind-mounted over the real ones.
 set -eu
 mount --make-rshared /
 [ -e /dev/kmsg ] || ln -s /dev/console /dev/kmsg

@@ -1,6 +1,9 @@
-"""LAYOUT=hybrid: etcd as a unit of systemd below the same masters' static-pod API servers, as kubespray installs it by
-default. LAYOUT=hybrid-apart: three hosts with etcd alone and no kubelet, two with API servers, and a worker.
-LAYOUT=hybrid-docker: as hybrid, but the unit starts a script that runs etcd in a Docker container."""
+"""Layouts with etcd as a systemd unit and the API servers as static pods.
+
+LAYOUT=hybrid: both run on the same masters, as kubespray installs them by default.
+LAYOUT=hybrid-apart: three hosts run only etcd and no kubelet, two run API servers, and one is a worker.
+LAYOUT=hybrid-docker: like hybrid, but the unit starts a script that runs etcd in a Docker container.
+"""
 
 from __future__ import annotations
 
@@ -11,7 +14,7 @@ from tests.e2e.lab.commands import each, wait
 from tests.e2e.lab.hosts import Host
 from tests.e2e.lab.pki import Authority, Pair
 from tests.e2e.real.build import Versions
-from tests.e2e.real.hosts import PATIENCE_S, Hosts, Machines, say
+from tests.e2e.real.hosts import TIMEOUT_S, Hosts, Machines, say
 from tests.e2e.real.kubeadm import ADMIN, join_nodes
 from tests.e2e.real.layout import Layout
 
@@ -20,7 +23,7 @@ _SSL = "/etc/ssl/etcd/ssl"
 _CA = f"{_SSL}/ca.pem"
 _ADMIN = (f"{_SSL}/admin.pem", f"{_SSL}/admin-key.pem")
 _NODE = (f"{_SSL}/node.pem", f"{_SSL}/node-key.pem")
-"""kubeadm names one pair for all API servers."""
+"""kubeadm configures one client certificate and key for all API servers."""
 _ONLY_ETCD = """set -eu
 systemctl disable --quiet --now kubelet containerd
 rm -rf /etc/systemd/system/kubelet.service* /etc/systemd/system/containerd.service
@@ -31,19 +34,19 @@ _HEALTH = ("etcdctl", "--cacert", _CA, "--cert", _ADMIN[0], "--key", _ADMIN[1], 
 
 
 def bring_up(machines: Machines, versions: Versions, images: Path, *, in_docker: bool = False) -> None:
-    """From booted hosts to a cluster whose nodes have joined."""
+    """Install the cluster on booted hosts, and join all nodes."""
     hosts = machines.hosts
     say("starting etcd's units")
-    authority = Authority("etcd-ca")
-    client = authority.issue("kube-apiserver-etcd-client")
+    ca = Authority("etcd-ca")
+    client = ca.issue("kube-apiserver-etcd-client")
     for host in hosts.control:
-        machines.write(host.name, _CA, authority.certificate, "644")
+        machines.write(host.name, _CA, ca.certificate, "644")
         _write_pair(machines, host, _NODE, client)
     if in_docker:
         each(hosts.masters, lambda host: _install_docker(machines, host, images))
-    each(hosts.masters, lambda host: _install_etcd(machines, host, authority, "etcd-docker" if in_docker else "etcd"))
-    each(hosts.masters, lambda host: wait(lambda: machines.succeeds(host.name, _HEALTH), "etcd", PATIENCE_S))
-    # The next start is one of a member that exists.
+    each(hosts.masters, lambda host: _install_etcd(machines, host, ca, "etcd-docker" if in_docker else "etcd"))
+    each(hosts.masters, lambda host: wait(lambda: machines.succeeds(host.name, _HEALTH), "etcd", TIMEOUT_S))
+    # From the next start on, each member belongs to an existing cluster.
     existing = "sed -i 's/^\\(ETCD_INITIAL_CLUSTER_STATE\\)=.*/\\1=existing/' /etc/etcd.env"
     each(hosts.masters, lambda host: machines.shell(host.name, existing))
     endpoints = [f"https://{machines.addresses[host.name]}:2379" for host in hosts.masters]
@@ -52,7 +55,7 @@ def bring_up(machines: Machines, versions: Versions, images: Path, *, in_docker:
 
 
 def _install_docker(machines: Machines, host: Host, images: Path) -> None:
-    """Docker beside the containerd that it shares with kubelet, with etcd's image."""
+    """Start Docker on the containerd that kubelet also uses, and load the etcd image."""
     machines.write(host.name, "/etc/systemd/system/docker.service", (HERE / "docker.service").read_bytes(), "644")
     machines.shell(host.name, "systemctl daemon-reload && systemctl enable --quiet --now docker.socket docker.service")
     machines.exec(host.name, ["docker", "load", "--quiet"], images.read_bytes())
@@ -66,13 +69,13 @@ def _member(machines: Machines, host: Host) -> str:
     return f"etcd{machines.hosts.masters.index(host) + 1}"
 
 
-def _install_etcd(machines: Machines, host: Host, authority: Authority, unit: str) -> None:
-    """The unit, its settings and certificates; started without waiting, for its start ends with a quorum."""
+def _install_etcd(machines: Machines, host: Host, ca: Authority, unit: str) -> None:
+    """Install etcd's unit, settings and certificates. Start it without waiting, as startup blocks until a quorum."""
     address = machines.addresses[host.name]
-    member = authority.issue(f"etcd-member-{host.name}", host.name, "localhost", "127.0.0.1", address)
+    member = ca.issue(f"etcd-member-{host.name}", host.name, "localhost", "127.0.0.1", address)
     _write_pair(machines, host, (f"{_SSL}/member-{host.name}.pem", f"{_SSL}/member-{host.name}-key.pem"), member)
-    _write_pair(machines, host, _ADMIN, authority.issue(f"etcd-admin-{host.name}"))
-    members = {_member(machines, it): machines.addresses[it.name] for it in machines.hosts.masters}
+    _write_pair(machines, host, _ADMIN, ca.issue(f"etcd-admin-{host.name}"))
+    members = {_member(machines, master): machines.addresses[master.name] for master in machines.hosts.masters}
     values = {
         "ADDRESS": address,
         "HOST": host.name,

@@ -1,4 +1,4 @@
-# etcd's own image since 3.5.x: its programs and nothing else, no shell.
+# Like etcd's official image since 3.5.x: only the binaries, and no shell.
 FROM scratch
 ENV PATH=/usr/local/bin
 COPY . /

@@ -1,7 +1,7 @@
 """LAYOUT=kublr: Kublr's units, paths, pod names and API port, on containerd, with real Kubernetes and etcd.
 
-Stand-ins are the agent, etcd's start-up script (tests/standins) and the workers' static pods, which only pause. kubeadm
-only makes certificates, kubeconfigs and the API servers' manifests. Docker runs on one master and runs no pod.
+The agent and etcd's start-up script are stand-ins (tests/standins), and the workers' static pods only pause. kubeadm
+only generates certificates, kubeconfigs and the control plane's manifests. Docker runs on one master, without pods.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ import yaml
 from tests.e2e.lab.commands import each, run, wait
 from tests.e2e.lab.hosts import DATA, Host
 from tests.e2e.real.build import Versions, programs
-from tests.e2e.real.hosts import ENDPOINT, PATIENCE_S, REPOSITORY, Hosts, Machines, say
+from tests.e2e.real.hosts import ENDPOINT, REPOSITORY, TIMEOUT_S, Hosts, Machines, say
 from tests.e2e.real.images import SANDBOX
 from tests.e2e.real.kubeadm import import_images, kubelet_configuration
 from tests.e2e.real.layout import Layout
@@ -29,7 +29,7 @@ LAB_FILES = REPOSITORY / "tests/e2e/lab"
 _HOSTS = Hosts()
 MASTERS, WORKERS = _HOSTS.masters, _HOSTS.workers
 MEMBERS = dict(zip(MASTERS, ("etcd1", "etcd2", "etcd0"), strict=True))
-"""A member's number is not its host's, on purpose."""
+"""Member numbers deliberately differ from host numbers."""
 API_PORT = 443
 _WORKER_PODS = ("k8s-api-haproxy", "kube-proxy", "kublr-node-name-reporter")
 _MANIFESTS = "/etc/kubernetes/manifests"
@@ -60,32 +60,35 @@ chmod 600 *.manifest
 
 
 def bring_up(machines: Machines, versions: Versions, images: Path) -> None:
-    """From booted hosts to a cluster whose nodes are registered."""
+    """Install the cluster on booted hosts, and wait until the masters' Nodes are registered."""
     image = f"kublr.local/etcd:{versions.etcd}"
     with tempfile.TemporaryDirectory() as folder:
         etcd = _etcd_image(Path(folder), versions, image)
         say("installing units, and the pods' images on every host")
-        each(_HOSTS.all, lambda host: _furnish(machines, host, versions))
+        each(_HOSTS.all, lambda host: _provision(machines, host, versions))
         each(_HOSTS.all, lambda host: import_images(machines, host, images))
         each(MASTERS, lambda host: import_images(machines, host, etcd))
     first = MASTERS[0]
     say("making certificates and manifests")
-    _certify(machines, versions, first)
+    _configure_master(machines, versions, first)
     shared = {path: machines.read(first.name, path) for path in _SHARED}
     for master in MASTERS[1:]:
         for path, content in shared.items():
             machines.write(master.name, path, content)
-    each(MASTERS[1:], lambda host: _certify(machines, versions, host))
+    each(MASTERS[1:], lambda host: _configure_master(machines, versions, host))
     for worker in WORKERS:
-        _certify_worker(machines, versions, worker)
-    each(MASTERS, lambda host: machines.write(host.name, f"{_MANIFESTS}/etcd.manifest", _etcd(machines, host, image)))
+        _configure_worker(machines, versions, worker)
+    each(
+        MASTERS,
+        lambda host: machines.write(host.name, f"{_MANIFESTS}/etcd.manifest", _etcd_manifest(machines, host, image)),
+    )
     say("starting the agent on every host")
     each(_HOSTS.all, lambda host: machines.exec(host.name, ["systemctl", "enable", "--quiet", "--now", "kublr"]))
     each(MASTERS, lambda host: _wait_registered(machines, host))
 
 
-def _furnish(machines: Machines, host: Host, versions: Versions) -> None:
-    """What Kublr's installer leaves on a host, and the stand-ins."""
+def _provision(machines: Machines, host: Host, versions: Versions) -> None:
+    """Install the stand-ins and the files that Kublr's installer would leave on a host."""
     unit = "kublr-kubelet.service"
     machines.write(host.name, f"/etc/systemd/system/{unit}", (HERE / unit).read_bytes(), "644")
     machines.write(
@@ -93,7 +96,7 @@ def _furnish(machines: Machines, host: Host, versions: Versions) -> None:
     )
     machines.write(host.name, "/opt/kublr/bin/kublr", (STANDINS / "kublr").read_bytes(), "755")
     machines.write(host.name, "/etc/kublr/standin.conf", "runtime=containerd\n")
-    machines.write(host.name, "/etc/kublr/kubelet.yaml", yaml.safe_dump(_kubelet(versions, host)))
+    machines.write(host.name, "/etc/kublr/kubelet.yaml", yaml.safe_dump(_kubelet_config(versions, host)))
     if host in MASTERS:
         machines.write(host.name, "/etc/kublr/daemon.yaml", f"etcd_storage:\n  path: {DATA}\n")
         machines.exec(host.name, ["mkdir", "-p", "-m", "0700", DATA])
@@ -106,7 +109,7 @@ def _furnish(machines: Machines, host: Host, versions: Versions) -> None:
 
 
 def _paused_pod(name: str) -> dict[str, Any]:
-    """A static pod that only has the name of one of Kublr's."""
+    """Return a static pod that is named like one of Kublr's but does nothing."""
     return {
         "apiVersion": "v1",
         "kind": "Pod",
@@ -115,8 +118,8 @@ def _paused_pod(name: str) -> dict[str, Any]:
     }
 
 
-def _kubelet(versions: Versions, host: Host) -> dict[str, Any]:
-    """kubelet's configuration, with what kubeadm would have filled in."""
+def _kubelet_config(versions: Versions, host: Host) -> dict[str, Any]:
+    """Return kubelet's configuration, including the values that kubeadm would fill in."""
     taint = {"key": "node-role.kubernetes.io/control-plane", "effect": "NoSchedule"}
     return {
         **kubelet_configuration(versions),
@@ -128,20 +131,20 @@ def _kubelet(versions: Versions, host: Host) -> dict[str, Any]:
     }
 
 
-def _certify(machines: Machines, versions: Versions, master: Host) -> None:
-    """Certificates, kubeconfigs and the manifests of the control plane, as kubeadm makes them for this master."""
-    machines.write(master.name, _CONFIG, yaml.safe_dump_all(_documents(machines, versions, master)))
+def _configure_master(machines: Machines, versions: Versions, master: Host) -> None:
+    """Generate the master's certificates, kubeconfigs and control plane manifests with kubeadm."""
+    machines.write(master.name, _CONFIG, yaml.safe_dump_all(_kubeadm_config(machines, versions, master)))
     for phase in ("certs", "kubeconfig", "control-plane"):
         machines.exec(master.name, ["kubeadm", "init", "phase", phase, "all", "--config", _CONFIG])
-    # kubeadm would bind the group of admin.conf's user to a role.
+    # Use super-admin.conf, because only a full `kubeadm init` binds a role to the group of admin.conf's user.
     machines.shell(master.name, f"rm {_CONFIG}; mv /etc/kubernetes/super-admin.conf {ADMIN}; {_CLIENT}")
     machines.shell(master.name, _RENAME)
 
 
-def _certify_worker(machines: Machines, versions: Versions, worker: Host) -> None:
-    """A kubeconfig for its kubelet, made on the first master."""
+def _configure_worker(machines: Machines, versions: Versions, worker: Host) -> None:
+    """Generate the kubeconfig for the worker's kubelet on the first master, and copy it to the worker."""
     first = MASTERS[0].name
-    documents = _documents(machines, versions, worker, advertise=MASTERS[0])
+    documents = _kubeadm_config(machines, versions, worker, advertise=MASTERS[0])
     machines.write(first, _CONFIG, yaml.safe_dump_all(documents))
     folder = f"/root/{worker.name}"
     phase = ["kubeadm", "init", "phase", "kubeconfig", "kubelet", "--config", _CONFIG, "--kubeconfig-dir", folder]
@@ -151,7 +154,7 @@ def _certify_worker(machines: Machines, versions: Versions, worker: Host) -> Non
     machines.shell(first, f"rm -r {folder} {_CONFIG}")
 
 
-def _documents(
+def _kubeadm_config(
     machines: Machines, versions: Versions, host: Host, advertise: Host | None = None
 ) -> list[dict[str, Any]]:
     addresses = machines.addresses
@@ -168,7 +171,7 @@ def _documents(
             "apiVersion": _API,
             "kind": "ClusterConfiguration",
             "kubernetesVersion": f"v{versions.kubernetes}",
-            # A master's kubelet asks its own API server, a worker's the first.
+            # A master's kubelet uses its own API server. A worker's kubelet uses the first master's.
             "controlPlaneEndpoint": f"{addresses[(advertise or host).name]}:{API_PORT}",
             "apiServer": {"certSANs": [ENDPOINT, *addresses.values()]},
             "etcd": {"local": {"dataDir": DATA, **names}},
@@ -177,8 +180,8 @@ def _documents(
     ]
 
 
-def _etcd(machines: Machines, master: Host, image: str) -> str:
-    """The manifest of etcd, as in the lab of stand-ins, with this image."""
+def _etcd_manifest(machines: Machines, master: Host, image: str) -> str:
+    """Return the stand-in lab's etcd manifest, filled in for this master and image."""
     members = {host: f"{name}.kublr.local" for host, name in MEMBERS.items()}
     values = {
         "ADDRESS": machines.addresses[master.name],
@@ -195,7 +198,7 @@ def _etcd(machines: Machines, master: Host, image: str) -> str:
 
 
 def _etcd_image(folder: Path, versions: Versions, name: str) -> Path:
-    """An archive of the image: etcd, busybox and the stand-in of Kublr's start-up script."""
+    """Build an image with etcd, busybox and the stand-in for Kublr's start-up script. Return its archive."""
     built = programs(versions)
     context = folder / "context"
     context.mkdir()
@@ -213,9 +216,9 @@ def _etcd_image(folder: Path, versions: Versions, name: str) -> Path:
 
 
 def _wait_registered(machines: Machines, master: Host) -> None:
-    """Until this master's API server is up and has its Node."""
+    """Wait until the master's API server is up and has the master's Node."""
     get = ["kubectl", "--kubeconfig", ADMIN, "get", "node", master.name]
-    wait(lambda: machines.succeeds(master.name, get), f"node of {master.name}", PATIENCE_S)
+    wait(lambda: machines.succeeds(master.name, get), f"node of {master.name}", TIMEOUT_S)
 
 
 LAYOUT = Layout(

@@ -1,4 +1,4 @@
-"""Kublr's layout on containerd, with an inventory that names no unit, no path and no Node."""
+"""Kublr's layout on containerd, with an inventory that specifies no units, paths or Node names."""
 
 import json
 import time
@@ -26,7 +26,7 @@ def without_admin_kubeconfig(scene):
 
 
 def with_other_names(inventory):
-    """Write an inventory in which no host has its Node's name."""
+    """Write an inventory whose host names all differ from the Node names."""
     document = yaml.safe_load(inventory.read_text())
     for group in ("masters", "workers"):
         document[group]["hosts"] = {f"ssh-{name}": host for name, host in document[group]["hosts"].items()}
@@ -42,26 +42,26 @@ def succeeds(laptop, *arguments):
 
 
 def test_aided_restore_and_its_rollback(scene, laptop, without_admin_kubeconfig):
-    inventory, began_s = with_other_names(scene.real.inventory), time.time()
+    inventory, started_s = with_other_names(scene.real.inventory), time.time()
     restored = succeeds(laptop, *scene.restore_by(inventory), "--strategy", "aided")
     assert (restored["down"], restored["api"]["failures"]) == ({}, [])
     assert [answer["host"] for answer in restored["api"]["answers"]] == [f"ssh-master-{n}" for n in (1, 2, 3)]
-    scene.ends_restored()
-    scene.ends_with_new_containers(began_s)
+    scene.assert_restored()
+    scene.assert_new_containers(started_s)
 
     succeeds(laptop, "rollback", "-i", inventory, "--confirm", scene.real.machines.name)
-    scene.ends_as_before()
+    scene.assert_as_before()
 
 
 def test_manual_restore_takes_over_from_a_rollback_without_a_quorum(scene, laptop, tmp_path):
-    # A removed directory would not do: whether kubelet has made a new one by then decides which refusal follows.
+    # Removing the data directory would be racy: the refusal depends on whether kubelet has recreated it by then.
     each(scene.real.hosts.masters[:2], lambda host: scene.real.damage_database(host.name))
     succeeds(laptop, *scene.restore, "--strategy", "manual")
-    scene.ends_restored()
+    scene.assert_restored()
 
     refused = laptop.run("rollback", *scene.confirmed)
     assert (refused.code, "--override old-quorum" in refused.error) == (3, True), refused
-    scene.dies_at("start", laptop, "rollback", *scene.confirmed, "--override", "old-quorum")
+    scene.crash_at("start", laptop, "rollback", *scene.confirmed, "--override", "old-quorum")
     other = Laptop(tmp_path / "other", None)
     (printed,) = [
         line.split("orchestrator ", 1)[1].split("  ")[0].split()
@@ -69,13 +69,13 @@ def test_manual_restore_takes_over_from_a_rollback_without_a_quorum(scene, lapto
         if "--take-over" in line
     ]
     succeeds(other, *printed, "--confirm", scene.real.machines.name)
-    scene.ends_restored()
+    scene.assert_restored()
 
 
 def test_abort_starts_the_old_cluster(scene, laptop):
-    scene.dies_at("commit", laptop, *scene.restore)
+    scene.crash_at("commit", laptop, *scene.restore)
     succeeds(laptop, "abort", *scene.confirmed)
-    scene.ends_as_before()
+    scene.assert_as_before()
     assert outlived(scene.real) == []
 
 
@@ -83,7 +83,7 @@ def test_master_without_data_joins(scene, laptop):
     scene.real.destroy_data("master-3")
     scene.real.wait(lambda: scene.texts() == scene.later, "the others' answer")
     succeeds(laptop, "join", "master-3", *scene.confirmed)
-    scene.ends_as_before()
+    scene.assert_as_before()
     assert len(scene.real.etcdctl("member", "list")["members"]) == 3
 
 

@@ -1,4 +1,4 @@
-# An object of every built-in kind that neither shop.yml has nor the API server makes. None of them has an effect.
+# One object of each built-in kind that is neither in shop.yml nor created by the API server. None has any effect.
 apiVersion: v1
 kind: Node
 metadata: {name: nowhere}
