@@ -1,6 +1,7 @@
 """`python -m tests.sim RUNS [SEED]`: run restores, aborts, rollbacks and finishes with random faults.
 
-For each violation it prints the shortest story that still shows it."""
+For each violation, the command prints the smallest scenario that reproduces it.
+"""
 
 from __future__ import annotations
 
@@ -13,21 +14,21 @@ from tests.sim.chance import Tally, run, scene, shortest
 
 def main(runs: int, first_seed: int) -> int:
     with Pool(initializer=gc.disable, maxtasksperchild=5) as pool:  # gc is off: the end of the process frees the memory
-        tallies = pool.map(run, range(first_seed, first_seed + runs), chunksize=20)
-    wrong = [tally for tally in tallies if tally.violations]
-    for tally in wrong[:3]:
-        show(tally)
-    faults, resumes = sum(tally.faults for tally in tallies), sum(tally.resumes for tally in tallies)
-    print(f"{runs} runs, {faults} faults, {resumes} resumes, {len(wrong)} violations")
-    return 1 if wrong else 0
+        results = pool.map(run, range(first_seed, first_seed + runs), chunksize=20)
+    failed = [result for result in results if result.violations]
+    for result in failed[:3]:
+        show(result)
+    faults, resumes = sum(result.faults for result in results), sum(result.resumes for result in results)
+    print(f"{runs} runs, {faults} faults, {resumes} resumes, {len(failed)} violations")
+    return 1 if failed else 0
 
 
-def show(tally: Tally) -> None:
-    """Print one violation. A seed always gives the same story."""
-    print(f"{shortest(scene(tally.seed))}")
-    for violation in tally.violations:
+def show(result: Tally) -> None:
+    """Print the violations of one seed. A seed always produces the same scenario."""
+    print(f"{shortest(scene(result.seed))}")
+    for violation in result.violations:
         print(f"  violated: {violation}")
-    print(f"  again: python -m tests.sim 1 {tally.seed}")
+    print(f"  to reproduce: python -m tests.sim 1 {result.seed}")
 
 
 if __name__ == "__main__":

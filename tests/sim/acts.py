@@ -1,4 +1,4 @@
-"""Acts on a simulated host: do what `templates/act.sh` and `templates/host.sh` do with markers and the lock."""
+"""Actions on a simulated host, with the markers and locking of `templates/act.sh` and `templates/host.sh`."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ Run = Callable[["Call"], Awaitable[int]]
 
 @dataclass(slots=True)
 class Call:
-    """One run of a program: its arguments, its output, the values of a script, the environment of an act."""
+    """One invocation of a script: its arguments, named values, output and, for an action, its environment."""
 
     args: tuple[str, ...]
     state: str = ""
@@ -32,14 +32,14 @@ class Call:
     values: Mapping[str, str] = field(default_factory=dict)
 
     def __getitem__(self, name: str) -> str:
-        """Return a value of the script. A value that is a list is in ``args``."""
+        """Return a named value of the script. List values are in ``args``."""
         return self.values[name]
 
     def say(self, line: str) -> None:
         self.said.append(line)
 
     async def work(self) -> None:
-        """Let time pass between two effects. Here a fault can interrupt an act."""
+        """Let time pass between two effects. A fault can interrupt the action here."""
         await self.pace()
 
     @property
@@ -49,8 +49,10 @@ class Call:
 
 @dataclass(frozen=True, slots=True)
 class Misfortune:
-    """Mishap of one act on its host: it starts only after a settle, or at its n-th pause it is slow, dies, or finds
-    the disk full."""
+    """A fault of one action on its host.
+
+    The action starts only after the next settle, or at its n-th pause it is delayed, dies or finds the disk full.
+    """
 
     after_settle_s: float | None = None
     slow_s: float = 0.0
@@ -64,28 +66,28 @@ FORTUNE = Misfortune()
 
 @dataclass(frozen=True, slots=True)
 class Handed:
-    """One of the acts that a laptop hands over in one call."""
+    """One action of the batch that a laptop submits in a single call."""
 
-    place: Call
+    call: Call
     command: Command
     program: Run
-    misfortune: Misfortune = FORTUNE
+    action_fault: Misfortune = FORTUNE
 
 
 class DiedError(Exception):
-    """Raised if the process of the act is killed."""
+    """Raised if the action's process is killed."""
 
 
 class FullError(Exception):
-    """Raised if the disk is full: the act fails, and what it has done so far remains."""
+    """Raised if the disk is full. The action fails and keeps its partial effects."""
 
 
 class Acts:
-    """The acts of one host, its lock and its markers. ``boot`` shows if an act that started can still be running."""
+    """The actions, lock and markers of one host. ``boot`` shows whether a started action can still be running."""
 
-    def __init__(self, disk: Disk, state: str, begins: Callable[[Call], None]) -> None:
+    def __init__(self, disk: Disk, state: str, on_start: Callable[[Call], None]) -> None:
         self.disk = disk
-        self._begins = begins
+        self._on_start = on_start
         self.state = state
         self.lock = Lock()
         self.boot = 1
@@ -95,18 +97,18 @@ class Acts:
         self.inside = ""
 
     def spawn(self, process: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
-        """Start a process of this host. It continues without the laptop and ends at a power cut."""
+        """Start a process on this host. The process outlives the laptop, but not a power cut."""
         task = asyncio.create_task(process)
         self._processes.add(task)
         task.add_done_callback(self._processes.discard)
         return task
 
-    # --- the verbs, as host.sh has them -----------------------------------------------------------------
+    # --- the operations of host.sh ----------------------------------------------------------------------
 
     async def settle(self, run: str, attempt: str, wait_s: float) -> Settled:
-        give_up_s = VirtualClock().monotonic() + wait_s
+        deadline_s = VirtualClock().monotonic() + wait_s
         while self.lock.locked():
-            if VirtualClock().monotonic() >= give_up_s:
+            if VirtualClock().monotonic() >= deadline_s:
                 return Settled(busy_with=self.inside or "unknown")
             await asyncio.sleep(0.5)
         lock = self.lock
@@ -114,7 +116,7 @@ class Acts:
         try:
             newest = self.newest(run) or "0"
             if newest != attempt:
-                if _number(newest) >= _number(attempt):
+                if _attempt_number(newest) >= _attempt_number(attempt):
                     return Settled(fenced_by=newest)
                 self.put(f"{self.state}/{run}/attempt", f"{attempt}\n")
             return Settled(self.records(run))
@@ -123,51 +125,51 @@ class Acts:
             self.settled.set()
             self.settled = asyncio.Event()
 
-    def start(self, handed: Sequence[Handed]) -> None:
-        """Give acts to the host, which run one after the other. A second call for the same acts changes nothing."""
-        left = list(handed)
-        if self.newest(left[0].place.run) != left[0].place.attempt:
+    def start(self, batch: Sequence[Handed]) -> None:
+        """Submit actions, which run in order. Submitting the same actions again has no effect."""
+        pending = list(batch)
+        if self.newest(pending[0].call.run) != pending[0].call.attempt:
             return
-        while left and self.has_begun(marker := self.marker(left[0].place)):
+        while pending and self.has_begun(marker := self.marker(pending[0].call)):
             if self.disk.text(f"{marker}/exit") != "0":
                 return
-            del left[0]
-        for it in left:
-            self.disk.write(f"{self.marker(it.place)}/run", " ".join(it.command.words))
-        if left:
-            self.spawn(self._wrapper(left))
+            del pending[0]
+        for action in pending:
+            self.disk.write(f"{self.marker(action.call)}/run", " ".join(action.command.words))
+        if pending:
+            self.spawn(self._run_batch(pending))
 
-    async def join(self, place: Call, wait_s: float) -> Outcome | None:
-        """Wait for the end of an act. Return None if it has not ended after ``wait_s`` seconds."""
-        marker = self.marker(place)
-        give_up_s = VirtualClock().monotonic() + wait_s
-        while (left_s := give_up_s - VirtualClock().monotonic()) > 0:
+    async def join(self, call: Call, wait_s: float) -> Outcome | None:
+        """Wait for an action to finish. Return None if it has not finished after ``wait_s`` seconds."""
+        marker = self.marker(call)
+        deadline_s = VirtualClock().monotonic() + wait_s
+        while (remaining_s := deadline_s - VirtualClock().monotonic()) > 0:
             match self._state(marker):
                 case ActState.ENDED, int(code):
                     return _outcome(code, self.disk.text(f"{marker}/log"))
                 case ActState.DIED, _ if not self.lock.locked():
                     return Outcome(Ended.DIED, detail="it began but did not end, and no longer runs")
-                case ActState.WAITING, _ if self.newest(place.run) != place.attempt:
-                    return self._fenced(place)
+                case ActState.WAITING, _ if self.newest(call.run) != call.attempt:
+                    return self._fenced_outcome(call)
             if task := self._running.get(marker):
-                await asyncio.wait({task}, timeout=left_s)
+                await asyncio.wait({task}, timeout=remaining_s)
             else:
                 await asyncio.sleep(0.1)
         return None
 
-    # --- one act, as act.sh runs it ---------------------------------------------------------------------
+    # --- one action, as act.sh runs it ------------------------------------------------------------------
 
-    async def _wrapper(self, handed: Sequence[Handed]) -> None:
-        for it in handed:
-            await self._befall(it.misfortune)
+    async def _run_batch(self, batch: Sequence[Handed]) -> None:
+        for action in batch:
+            await self._delay_start(action.action_fault)
         lock, leaks = self.lock, False
         await lock.acquire()
         try:
-            for it in handed:
-                if self.is_fenced(it.place) or self.has_begun(self.marker(it.place)):
+            for action in batch:
+                if self.is_fenced(action.call) or self.has_begun(self.marker(action.call)):
                     return
-                code = await self._one(it)
-                leaks = leaks or (it.place.starts_services and not it.command.leaves_daemon)
+                code = await self._run_action(action)
+                leaks = leaks or (action.call.starts_services and not action.command.leaves_daemon)
                 if code:
                     return
         except DiedError:
@@ -177,38 +179,38 @@ class Acts:
             if not leaks:  # a service that inherited the lock still holds it
                 lock.release()
 
-    async def _one(self, it: Handed) -> int:
-        """Run one act between its markers."""
-        place, marker = it.place, self.marker(it.place)
-        self.inside = f"{place.step}/{place.attempt}"
+    async def _run_action(self, action: Handed) -> int:
+        """Run one action, and write its markers before and after."""
+        call, marker = action.call, self.marker(action.call)
+        self.inside = f"{call.step}/{call.attempt}"
         self._running[marker] = asyncio.current_task()
         try:
             self.put(f"{marker}/started", f"{self.boot} {int(VirtualClock().time())}")
-            self._begins(place)
-            place.pace = _pacer(it.misfortune)
-            code = await self._within(it.command.timeout_s, it.program, place)
-            self.put(f"{marker}/log", "\n".join(place.said))
+            self._on_start(call)
+            call.pace = _pacer(action.action_fault)
+            code = await self._run_with_timeout(action.command.timeout_s, action.program, call)
+            self.put(f"{marker}/log", "\n".join(call.said))
             self.put(f"{marker}/exit", str(code))
             return code
         finally:
             self._running.pop(marker, None)
 
-    async def _befall(self, misfortune: Misfortune) -> None:
-        if misfortune.after_settle_s is not None:
+    async def _delay_start(self, action_fault: Misfortune) -> None:
+        if action_fault.after_settle_s is not None:
             await self.settled.wait()
-            await asyncio.sleep(misfortune.after_settle_s)
+            await asyncio.sleep(action_fault.after_settle_s)
 
-    async def finish(self, place: Call, path: str, sha256: str, misfortune: Misfortune = FORTUNE) -> Outcome:
-        """Rename the part file of a push to its final name. This holds the lock, but it is not an act: no marker."""
-        part = f"{path}.part.{place.attempt}.1"
-        await self._befall(misfortune)
+    async def finish(self, call: Call, path: str, sha256: str, action_fault: Misfortune = FORTUNE) -> Outcome:
+        """Rename an upload's part file to its final name. The rename takes the lock, but writes no marker."""
+        part = f"{path}.part.{call.attempt}.1"
+        await self._delay_start(action_fault)
         lock = self.lock
         await lock.acquire()
         try:
-            if self.is_fenced(place):
-                return self._fenced(place)
+            if self.is_fenced(call):
+                return self._fenced_outcome(call)
             try:
-                await _pacer(misfortune)()
+                await _pacer(action_fault)()
             except FullError:
                 self.disk.remove(part)
                 return Outcome(Ended.FAILED, 1, detail="No space left on device")
@@ -216,56 +218,56 @@ class Acts:
                 return Outcome(Ended.FAILED, 1, detail=f"{part} is gone")
             self.disk.sync(part)
             self.disk.move(part, path)
-            if (found := self.disk.sha256(path)) == sha256:
+            if (actual_sha256 := self.disk.sha256(path)) == sha256:
                 return Outcome(Ended.DONE, 0)
             self.disk.remove(path)
-            return Outcome(Ended.FAILED, detail=f"the file that arrived has sha256 {found}")
+            return Outcome(Ended.FAILED, detail=f"the file that arrived has sha256 {actual_sha256}")
         finally:
             lock.release()
 
-    async def _within(self, timeout_s: float, program: Run, place: Call) -> int:
+    async def _run_with_timeout(self, timeout_s: float, program: Run, call: Call) -> int:
         try:
             async with asyncio.timeout(timeout_s):
-                await place.work()
-                return await program(place)
+                await call.work()
+                return await program(call)
         except TimeoutError:
             return TIMED_OUT
         except FullError:
-            place.say("No space left on device")
+            call.say("No space left on device")
             return 1
 
-    def is_fenced(self, place: Call) -> bool:
-        """Return True if the attempt is not the newest. Such an attempt may not change anything."""
-        return self.newest(place.run) != place.attempt
+    def is_fenced(self, call: Call) -> bool:
+        """Return True if a newer attempt has taken over. A fenced attempt may not change anything."""
+        return self.newest(call.run) != call.attempt
 
-    def _fenced(self, place: Call) -> Outcome:
-        return Outcome(Ended.FENCED, detail=f"attempt {self.newest(place.run)} has taken over this host")
+    def _fenced_outcome(self, call: Call) -> Outcome:
+        return Outcome(Ended.FENCED, detail=f"attempt {self.newest(call.run)} has taken over this host")
 
     def has_begun(self, marker: str) -> bool:
-        """Return True if the act has started. An act runs once per attempt, even if it is requested again."""
+        """Return True if the action has started. An action runs once per attempt, even if it is requested again."""
         return self.disk.is_file(f"{marker}/started")
 
-    def kill(self, place: Call) -> None:
-        """Send SIGKILL to the process of one act."""
-        if task := self._running.get(self.marker(place)):
+    def kill(self, call: Call) -> None:
+        """Send SIGKILL to the process of one action."""
+        if task := self._running.get(self.marker(call)):
             task.cancel()
 
     def power_off(self) -> None:
-        """End all processes. Markers and attempts remain on the disk."""
+        """Kill all processes. Markers and attempt numbers remain on the disk."""
         for task in self._processes:
             task.cancel()
         self.lock = Lock()
         self.boot += 1
 
     def put(self, path: str, content: str) -> None:
-        """Write a file atomically: to another name, then fsync, then rename."""
+        """Write a file atomically, as a write to a temporary name, an fsync and a rename would."""
         self.disk.write(path, content, synced=False)
         self.disk.sync(path)
 
     # --- markers ----------------------------------------------------------------------------------------
 
-    def marker(self, place: Call) -> str:
-        return f"{self.state}/{place.run}/steps/{place.step}/{place.attempt}"
+    def marker(self, call: Call) -> str:
+        return f"{self.state}/{call.run}/steps/{call.step}/{call.attempt}"
 
     def newest(self, run: str) -> str:
         return self.disk.text(f"{self.state}/{run}/attempt")
@@ -274,12 +276,12 @@ class Acts:
         """Return the state of every attempt at every step, from the markers."""
         root = f"{self.state}/{run}/steps/"
         markers = dict.fromkeys(path.rpartition("/")[0] for path in self.disk.below(root.rstrip("/")))
-        found = []
+        records = []
         for marker in markers:
             step, attempt = marker.removeprefix(root).split("/")
             state, code = self._state(marker)
-            found.append(ActRecord(step, _number(attempt), state, code))
-        return tuple(found)
+            records.append(ActRecord(step, _attempt_number(attempt), state, code))
+        return tuple(records)
 
     def _state(self, marker: str) -> tuple[ActState, int | None]:
         if self.disk.text(f"{marker}/exit"):
@@ -287,11 +289,11 @@ class Acts:
         if not self.disk.is_file(f"{marker}/started"):
             return ActState.WAITING, None
         boot = self.disk.text(f"{marker}/started").partition(" ")[0]
-        runs = marker in self._running and boot == str(self.boot)
-        return (ActState.RUNNING if runs else ActState.DIED), None
+        is_running = marker in self._running and boot == str(self.boot)
+        return (ActState.RUNNING if is_running else ActState.DIED), None
 
 
-def _number(attempt: str) -> int:
+def _attempt_number(attempt: str) -> int:
     return int(attempt.partition("-")[0])
 
 
@@ -301,17 +303,17 @@ def _outcome(code: int, log: str) -> Outcome:
     return Outcome(Ended.FAILED, code, log, f"exit status {code}")
 
 
-def _pacer(misfortune: Misfortune) -> Callable[[], Awaitable[None]]:
-    """Return the pause between effects: 0.2 s. A misfortune makes one pause longer, or ends the act at one pause."""
+def _pacer(action_fault: Misfortune) -> Callable[[], Awaitable[None]]:
+    """Return a function that pauses 0.2 s between effects. A fault extends one pause, or fails the action in it."""
     count = 0
 
     async def pace() -> None:
         nonlocal count
         count += 1
-        if count == misfortune.dies_at:
+        if count == action_fault.dies_at:
             raise DiedError
-        if count == misfortune.full_at:
+        if count == action_fault.full_at:
             raise FullError
-        await asyncio.sleep(0.2 + (misfortune.slow_s if count == misfortune.slow_at else 0.0))
+        await asyncio.sleep(0.2 + (action_fault.slow_s if count == action_fault.slow_at else 0.0))
 
     return pace

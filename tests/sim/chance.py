@@ -1,4 +1,4 @@
-"""Random stories, each from a seed: the faults, and the behaviour of the vendor's software."""
+"""Generate random scenarios. A seed determines the faults and the behaviour of the vendor's software."""
 
 from __future__ import annotations
 
@@ -17,26 +17,26 @@ from tests.sim.undoing import tell_undo
 from tests.support import builders
 
 CALLS = 170
-"""A little more than the calls of a restore of three masters without faults."""
+"""Slightly more than the number of calls in a fault-free restore of three masters."""
 OUTAGE_CALLS = (40, 110)
 MASTERS = (3, 3, 3, 3, 5, 7)
 LOST = 0.3
-"""Share of the manual restores in which some masters are lost for good; one of these may start on its old disk."""
+"""Share of manual restores that permanently lose some masters. One lost master may restart on its old disk."""
 WANTS: tuple[Kind | None, ...] = (None, None, None, "abort", "abort", "rollback", "finish")
-"""None: resume the run until it is done. Otherwise another laptop aborts it, rolls it back or finishes it."""
+"""How a run ends. None: it is resumed until done. Otherwise another laptop aborts, rolls back or finishes it."""
 HOOKED = 0.3
-"""Share of the scenes that have a hook for persistent volumes."""
+"""Share of scenarios that have a hook for persistent volumes."""
 LYING = 0.3
-"""Share of the restores in which one host lies."""
+"""Share of restores with one Byzantine host."""
 AFTER_S = (0.0, 0.2, 0.4, 1.0, 3.0, 9.0, 30.0)
 FOR_S = (5.0, 20.0, 45.0, 90.0)
 WAIT_S = (61.0, 61.0, 75.0, 90.0, 90.0, 700.0)
-"""Seconds between two laptops. The last value is longer than the time until the API servers first compact."""
+"""Seconds between two laptops' sessions. The last value exceeds the time until the API servers first compact."""
 
 
 @dataclass(frozen=True, slots=True)
 class Scene:
-    """Everything that determines a story."""
+    """All inputs of one scenario."""
 
     seed: int
     faults: tuple[Faults, ...]
@@ -44,19 +44,19 @@ class Scene:
     inventory: Inventory
     wait_s: float
     wants: Kind | None = None
-    liar: Liar | None = None
+    byzantine: Liar | None = None
     lost: tuple[str, ...] = ()
     returns_s: float | None = None
 
     def tell(self) -> Story:
-        """Run the story: a restore, or an undo of that restore after its first laptop has ended."""
+        """Run the scenario: a restore, or a restore whose first laptop is followed by an undo."""
         if self.wants is None:
             return tell(
                 *self.faults,
                 wait_s=self.wait_s,
                 vendor=self.vendor,
                 inventory=self.inventory,
-                liar=self.liar,
+                byzantine=self.byzantine,
                 lost=self.lost,
                 returns_s=self.returns_s,
             )
@@ -65,15 +65,15 @@ class Scene:
         return tell_undo(self.wants, first, *rest, wait_s=wait_s, vendor=vendor, inventory=inventory)
 
     def __str__(self) -> str:
-        told = [
+        fault_lines = [
             f"laptop {n}, call {call}: {fault}"
             for n, faults in enumerate(self.faults)
             for call, fault in faults.items()
         ]
         lost = f"{', '.join(self.lost)} lost, back after {self.returns_s} s" if self.lost else "none lost"
         cluster = f"{len(self.inventory.masters)} masters, {lost}, {self.vendor}"
-        does = f"wait {self.wait_s:g} s, {self.wants or 'resume'}, {self.liar}"
-        return "\n  ".join((f"seed {self.seed}, {cluster}, {does}", *told))
+        operator = f"wait {self.wait_s:g} s, {self.wants or 'resume'}, {self.byzantine}"
+        return "\n  ".join((f"seed {self.seed}, {cluster}, {operator}", *fault_lines))
 
 
 @dataclass(frozen=True, slots=True)
@@ -87,101 +87,103 @@ class Tally:
 
 
 def scene(seed: int) -> Scene:
-    chance = Random(seed)
-    masters = chance.choice(MASTERS)
-    wants = chance.choice(WANTS)
-    comes_to_its_end = wants == "finish" or (wants and chance.random() < 0.2)
-    told = Scene(
+    rng = Random(seed)
+    masters = rng.choice(MASTERS)
+    wants = rng.choice(WANTS)
+    restore_completes = wants == "finish" or (wants and rng.random() < 0.2)
+    spec = Scene(
         seed=seed,
         wants=wants,
         faults=(
-            *(() if wants is None else ({} if comes_to_its_end else _faults(chance, masters),)),
-            *(_faults(chance, masters) for _ in range(chance.choice((1, 1, 2, 3)))),
+            *(() if wants is None else ({} if restore_completes else _random_faults(rng, masters),)),
+            *(_random_faults(rng, masters) for _ in range(rng.choice((1, 1, 2, 3)))),
         ),
         vendor=Vendor(
-            leaves_restore_db=chance.random() < 0.3,
-            keeps_old_data=chance.random() < 0.5,
-            fresh_token=chance.random() < 0.3,
-            idle=seed % 3 == 0,  # every third scene uses the manual strategy
+            leaves_restore_db=rng.random() < 0.3,
+            keeps_old_data=rng.random() < 0.5,
+            fresh_token=rng.random() < 0.3,
+            idle=seed % 3 == 0,  # every third scenario uses the manual strategy
             late_api_s=(None, None, 0.7, 1.6)[seed % 4],
         ),
         inventory=builders.inventory(
             masters,
             1,
-            restart=chance.choice((Restart.REBOOT, Restart.SERVICES, Restart.PODS)),
-            volumes=chance.choice((Volumes.NONE, Volumes.PAUSE)),
+            restart=rng.choice((Restart.REBOOT, Restart.SERVICES, Restart.PODS)),
+            volumes=rng.choice((Volumes.NONE, Volumes.PAUSE)),
         ),
-        wait_s=chance.choice(WAIT_S),
+        wait_s=rng.choice(WAIT_S),
     )
-    if seed % 6 == 0:  # half of the manual ones
-        first, *rest = told.faults
-        told = replace(
-            told, inventory=with_late_master(told.inventory), faults=({**_late(chance, masters), **first}, *rest)
+    if seed % 6 == 0:  # half of the manual scenarios
+        first, *rest = spec.faults
+        spec = replace(
+            spec,
+            inventory=with_late_master(spec.inventory),
+            faults=({**_late_master_fault(rng, masters), **first}, *rest),
         )
-    if chance.random() < HOOKED:
-        told = replace(told, inventory=_with_hook(told.inventory, chance))
-    if wants is None and chance.random() < LYING:
-        return replace(told, liar=_liar(told, chance))
-    return _with_lost(told, chance) if wants is None and told.vendor.idle and chance.random() < LOST else told
+    if rng.random() < HOOKED:
+        spec = replace(spec, inventory=_with_hook(spec.inventory, rng))
+    if wants is None and rng.random() < LYING:
+        return replace(spec, byzantine=_random_byzantine_host(spec, rng))
+    return _with_lost(spec, rng) if wants is None and spec.vendor.idle and rng.random() < LOST else spec
 
 
 def with_late_master(inventory: Inventory) -> Inventory:
-    """Return the same cluster, with the policy that a quorum goes on without a master that does not answer."""
+    """Return the inventory with the policy that lets a quorum continue without an unreachable master."""
     policies = inventory.policies.model_copy(update={"late_master": LateMaster.QUORUM})
     return inventory.model_copy(update={"policies": policies})
 
 
-def _with_lost(scene: Scene, chance: Random) -> Scene:
-    """Any number of masters are lost before the plan is made, as long as one is left."""
-    names = [host.name for host in scene.inventory.masters]
-    lost = tuple(chance.sample(names, chance.randrange(1, len(names))))
-    return replace(scene, lost=lost, returns_s=chance.choice((None, chance.uniform(0, 120))))
+def _with_lost(spec: Scene, rng: Random) -> Scene:
+    """Lose a random set of masters before the plan is made. At least one master remains."""
+    names = [host.name for host in spec.inventory.masters]
+    lost = tuple(rng.sample(names, rng.randrange(1, len(names))))
+    return replace(spec, lost=lost, returns_s=rng.choice((None, rng.uniform(0, 120))))
 
 
-def _liar(scene: Scene, chance: Random) -> Liar:
-    """One of the hosts lies from some call on, a few times or for ever."""
-    host = chance.choice(scene.inventory.hosts)
-    return Liar(host.name, chance.choice(tuple(Lie)), chance.randrange(60), chance.choice((1, 2, 5, 10**6)))
+def _random_byzantine_host(spec: Scene, rng: Random) -> Liar:
+    """Choose a host that gives false responses from a random call on, either a few times or forever."""
+    host = rng.choice(spec.inventory.hosts)
+    return Liar(host.name, rng.choice(tuple(Lie)), rng.randrange(60), rng.choice((1, 2, 5, 10**6)))
 
 
-def _with_hook(inventory: Inventory, chance: Random) -> Inventory:
-    policy = POLICIES[chance.choice(tuple(HookPlace))].model_copy(update={"rerunnable": chance.random() < 0.2})
+def _with_hook(inventory: Inventory, rng: Random) -> Inventory:
+    policy = POLICIES[rng.choice(tuple(HookPlace))].model_copy(update={"rerunnable": rng.random() < 0.2})
     return inventory.model_copy(update={"policies": inventory.policies.model_copy(update={"volumes": policy})})
 
 
-def _late(chance: Random, masters: int) -> dict[int, Fault]:
-    """A master vanishes in the outage, or about then."""
-    number = chance.randrange(*(calls * masters // 3 for calls in OUTAGE_CALLS))
-    return {number: Fault(Fate.VANISHES, after_s=chance.choice(AFTER_S[:4]), for_s=chance.choice(FOR_S))}
+def _late_master_fault(rng: Random, masters: int) -> dict[int, Fault]:
+    """Return a fault that makes a master unreachable during or near the outage."""
+    number = rng.randrange(*(calls * masters // 3 for calls in OUTAGE_CALLS))
+    return {number: Fault(Fate.VANISHES, after_s=rng.choice(AFTER_S[:4]), for_s=rng.choice(FOR_S))}
 
 
-def _faults(chance: Random, masters: int) -> Faults:
-    number = chance.choice((1, 1, 1, 2, 3))
-    return {chance.randrange(CALLS * masters // 3): _fault(chance) for _ in range(number)}
+def _random_faults(rng: Random, masters: int) -> Faults:
+    number = rng.choice((1, 1, 1, 2, 3))
+    return {rng.randrange(CALLS * masters // 3): _random_fault(rng) for _ in range(number)}
 
 
-def _fault(chance: Random) -> Fault:
+def _random_fault(rng: Random) -> Fault:
     return Fault(
-        fate=chance.choice(tuple(Fate)),
-        at=chance.randint(1, 4),
-        after_s=chance.choice(AFTER_S),
-        for_s=chance.choice(FOR_S),
+        kind=rng.choice(tuple(Fate)),
+        at=rng.randint(1, 4),
+        after_s=rng.choice(AFTER_S),
+        for_s=rng.choice(FOR_S),
     )
 
 
 def run(seed: int) -> Tally:
-    story = scene(seed).tell()
-    endings = [story.first, *story.endings] if story.first else story.endings
-    met = sum(number < len(ending.line.calls) for ending in endings for number in ending.line.faults)
-    return Tally(seed, met, story.resumes, tuple(story.violations))
+    scenario = scene(seed).tell()
+    sessions = [scenario.first, *scenario.endings] if scenario.first else scenario.endings
+    faults_hit = sum(number < len(session.line.calls) for session in sessions for number in session.line.faults)
+    return Tally(seed, faults_hit, scenario.resumes, tuple(scenario.violations))
 
 
-def shortest(scene: Scene) -> Scene:
-    """Return the scene with only the faults that the violation needs."""
-    for laptop, faults in enumerate(scene.faults):
+def shortest(spec: Scene) -> Scene:
+    """Return the scenario with only the faults that are needed to cause a violation."""
+    for laptop, faults in enumerate(spec.faults):
         for number in faults:
             fewer = {call: fault for call, fault in faults.items() if call != number}
-            smaller = replace(scene, faults=(*scene.faults[:laptop], fewer, *scene.faults[laptop + 1 :]))
+            smaller = replace(spec, faults=(*spec.faults[:laptop], fewer, *spec.faults[laptop + 1 :]))
             if smaller.tell().violations:
                 return shortest(smaller)
-    return scene
+    return spec

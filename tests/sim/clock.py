@@ -15,18 +15,18 @@ T = TypeVar("T")
 Ts = TypeVarTuple("Ts")
 EPOCH = datetime(2026, 11, 22, 3, 0, tzinfo=UTC)
 FOR_EVER_S = 10.0**6
-"""Seconds, about eleven days. No story lasts longer, so a task that still waits then never ends."""
+"""About eleven days. No scenario lasts that long, so a task that is still waiting then is stuck."""
 
 
 class StuckError(AssertionError):
-    """Raised if all tasks wait and no event can wake one."""
+    """Raised if all tasks are waiting and no event can wake any of them."""
 
 
 class VirtualLoop(asyncio.SelectorEventLoop):
-    """Event loop that runs tasks in the order in which they become ready, so that every run is the same.
+    """A deterministic event loop: tasks run in the order in which they become ready.
 
-    asyncio's loop sleeps until the next timer; this loop sets its clock to that time. It reads no input from outside,
-    and it compares timers as tuples. Together these save a tenth of the time of all simulations.
+    Where asyncio's loop sleeps until the next timer, this loop advances its clock. It also polls for no external input
+    and compares timers as tuples, which together save a tenth of the total simulation time.
     """
 
     _ready: deque[asyncio.Handle]
@@ -65,16 +65,16 @@ class VirtualLoop(asyncio.SelectorEventLoop):
                 handle._run()
 
 
-def play(story: Coroutine[Any, Any, T]) -> T:
-    """Run the coroutine in virtual time, then cancel the tasks that it has left."""
-    ends: list[T] = []
+def play(coroutine: Coroutine[Any, Any, T]) -> T:
+    """Run the coroutine in virtual time, then cancel any remaining tasks."""
+    results: list[T] = []
 
-    async def told() -> None:
-        ends.append(await story)
+    async def main() -> None:
+        results.append(await coroutine)
 
     with asyncio.Runner(loop_factory=VirtualLoop) as runner:
-        runner.run(told())  # not ``story``: Runner installs a signal handler and makes a repr of the result for it
-    return ends[0]
+        runner.run(main())  # wrapped, because Runner's signal handler setup takes a repr of the result
+    return results[0]
 
 
 class VirtualClock:

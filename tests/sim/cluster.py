@@ -1,4 +1,4 @@
-"""The simulated cluster: its first state, and the plan to restore it."""
+"""The initial state of the simulated cluster, and the plan that restores it."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ MOST_MASTERS = 7
 
 
 def make_world(vendor: Vendor | None = None, inventory: Inventory = INVENTORY) -> World:
-    """Create a cluster of workers and healthy masters with writes that are newer than the snapshot."""
+    """Create a cluster of workers and healthy masters whose data is newer than the snapshot."""
     witness = Witness(SNAPSHOT, SNAPSHOT_FILE, LIVE, len(inventory.masters))
     witness.allows_late = inventory.policies.late_master is LateMaster.QUORUM
     witness.hooks.policy = inventory.policies.volumes
@@ -62,13 +62,15 @@ def make_world(vendor: Vendor | None = None, inventory: Inventory = INVENTORY) -
 
 
 class Observed(Pair):
-    """Kublr for the simulation: a host reports only its claim, hold and attempts. The rest is as the plan found it."""
+    """Kublr for the simulation. A host reports only its claim, hold and attempts; other facts are as planned."""
 
     def read_host(self, host: Host, facts: dict[str, str], clock_offset_s: float) -> MasterView:
-        known = builders.masters(MOST_MASTERS, resolving=False, quorum=True)
-        told = super().read_host(host, facts, clock_offset_s)
-        view = known.get(host.name, MasterView(host.name))
-        return builders.altered(view, claim=told.markers.claim, hold=told.markers.hold, attempts=told.markers.attempts)
+        master_views = builders.masters(MOST_MASTERS, resolving=False, quorum=True)
+        reported = super().read_host(host, facts, clock_offset_s)
+        view = master_views.get(host.name, MasterView(host.name))
+        return builders.altered(
+            view, claim=reported.markers.claim, hold=reported.markers.hold, attempts=reported.markers.attempts
+        )
 
     def look_at_volume(self, host: Host, view: MasterView) -> None:
         return None
@@ -78,7 +80,7 @@ OBSERVED = Observed(KUBLR.etcd, KUBLR.control, KUBLR.new_master, KUBLR.default_u
 
 
 def with_data_entries(view: MasterView, host: SimHost) -> MasterView:
-    """Return the view with the restore.db that the host has, if any."""
+    """Return the view with restore.db among its data entries if the host has that file."""
     return builders.altered(view, data_entries=("restore.db",)) if host.disk.is_file(ARMED) else view
 
 
@@ -86,8 +88,10 @@ def with_data_entries(view: MasterView, host: SimHost) -> MasterView:
 def make_plan(
     inventory: Inventory, run: str, laptop: str = LAPTOP, *, manual: bool = False, serves: bool = True
 ) -> Plan:
-    """Return the plan to restore this cluster. The product's planner makes it. More than three members start one
-    after the other. Unless the cluster ``serves``, no member answers."""
+    """Build the restore plan for this cluster with the product's planner.
+
+    If there are more than three members, they start one at a time. If ``serves`` is false, no member responds.
+    """
     members = len(inventory.masters) + len(inventory.left_out)
     quorum = serves and 2 * len(inventory.masters) > members
     resolved = {f"etcd{index}.kublr.local": f"10.20.0.{11 + index}" for index in range(members)}  # by the pod itself
@@ -104,8 +108,8 @@ def make_plan(
     }
     strategy: StrategyName = "manual" if manual else "aided"
     bump = bumped(SNAPSHOT) if manual else None
-    way = strategy_of(strategy, snapshot_facts(), masters_of(inventory, views, run), KUBLR, run, bump=bump)
-    phases = Restore(inventory, views, KUBLR, way, run, laptop).phases()
+    restore_strategy = strategy_of(strategy, snapshot_facts(), masters_of(inventory, views, run), KUBLR, run, bump=bump)
+    phases = Restore(inventory, views, KUBLR, restore_strategy, run, laptop).phases()
     return Plan(
         kind="restore",
         strategy=strategy,
@@ -133,7 +137,7 @@ def bumped(history: History) -> Bump:
 
 def snapshot_facts() -> SnapshotFacts:
     """Return the facts that the product reads from the snapshot file."""
-    told = {
+    overrides = {
         "size_bytes": len(SNAPSHOT_FILE),
         "sha256": hashlib.sha256(SNAPSHOT_FILE).hexdigest(),
         "revision": SNAPSHOT.revision,
@@ -141,4 +145,4 @@ def snapshot_facts() -> SnapshotFacts:
         "compacted_revision": SNAPSHOT.compacted,
         "hash_kv": SNAPSHOT.hash_kv(SNAPSHOT.revision),
     }
-    return builders.snapshot_facts().model_copy(update=told)
+    return builders.snapshot_facts().model_copy(update=overrides)

@@ -1,4 +1,4 @@
-"""The choice of points at which a fault is simulated, and a summary that counts the mistakes."""
+"""Sample the fault injection points, and count the caught mutations in the test summary."""
 
 from collections.abc import Callable, Sequence
 
@@ -11,24 +11,24 @@ THINNING = 6
 
 
 @pytest.fixture
-def some(request: pytest.FixtureRequest) -> Some:
-    """Choose a sample of a story's points; all of them with `--all-points`.
+def sample(request: pytest.FixtureRequest) -> Some:
+    """Return a function that samples a scenario's injection points, or keeps them all with `--all-points`.
 
-    The sample begins at ``first``, so that each fate is tested at other points.
+    The sample starts at ``first``, so that each kind of fault is tested at different points.
     """
     if request.config.getoption("--all-points"):
         return lambda points, *_, **__: points
 
-    def sample(points: Sequence[int], every: int, first: int, thinning: int = THINNING) -> Sequence[int]:
+    def thin(points: Sequence[int], every: int, first: int, thinning: int = THINNING) -> Sequence[int]:
         step = max(1, min(thinning * every, len(points)))
         return points[first % step :: step]
 
-    return sample
+    return thin
 
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
-    """Print the number of deliberate mistakes, and how many of them the simulation caught."""
-    ended = [report for name in ("passed", "failed") for report in terminalreporter.stats.get(name, [])]
-    made = [report for report in ended if "test_a_mistake_is_caught" in report.nodeid]
-    if made:
-        terminalreporter.write_line(f"{len(made)} mistakes, {sum(report.passed for report in made)} caught")
+    """Print the number of mutations, and how many of them the simulator caught."""
+    reports = [report for name in ("passed", "failed") for report in terminalreporter.stats.get(name, [])]
+    mutations = [report for report in reports if "test_mutation_is_caught" in report.nodeid]
+    if mutations:
+        terminalreporter.write_line(f"{len(mutations)} mutations, {sum(report.passed for report in mutations)} caught")

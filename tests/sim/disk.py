@@ -1,4 +1,4 @@
-"""The files of a simulated host. A folder exists if it contains a file."""
+"""The file system of a simulated host. A directory exists if it contains a file."""
 
 from __future__ import annotations
 
@@ -10,22 +10,22 @@ from dataclasses import dataclass, replace
 
 @dataclass(frozen=True, slots=True)
 class File:
-    """One file. ``inode`` is never used twice, so it also serves as the birth time."""
+    """One file. ``inode`` is never reused, so it also serves as the birth time."""
 
     content: bytes
     inode: int
 
 
 class Disk:
-    """A disk that survives reboots. A rename is durable at once; a file without an fsync is empty after a power cut.
+    """A disk that survives reboots. A rename is durable at once; an unsynced file is empty after a power cut.
 
-    ``changes`` grows with every change, so that an observer can skip a disk that has not changed.
+    ``changes`` counts the modifications, so that an observer can skip an unchanged disk.
     """
 
     def __init__(self) -> None:
         self.changes = 0
         self._files: dict[str, File] = {}
-        self._paths: list[str] = []  # sorted: the paths of one folder are adjacent
+        self._paths: list[str] = []  # sorted, so the paths of one directory are adjacent
         self._inodes = itertools.count(100)
         self._unsynced: set[str] = set()
 
@@ -42,11 +42,11 @@ class Disk:
         (self._unsynced.discard if synced else self._unsynced.add)(path)
 
     def sync(self, *paths: str) -> None:
-        """`sync FILE...`"""
+        """Flush files to disk, as `sync FILE...` does."""
         self._unsynced.difference_update(paths)
 
     def cut_power(self) -> None:
-        """Lose the content of every file without an fsync. The file system journals names, not contents."""
+        """Lose the content of every unsynced file. The file system journals names, not contents."""
         for path in self._unsynced:
             if self.is_file(path):
                 self._put(path, replace(self._files[path], content=b""))
@@ -58,22 +58,22 @@ class Disk:
             insort(self._paths, path)
         self._files[path] = file
 
-    def _take(self, path: str) -> File | None:
+    def _pop(self, path: str) -> File | None:
         self.changes += 1
         if file := self._files.pop(path, None):
             del self._paths[bisect_left(self._paths, path)]
         return file
 
     def create(self, path: str, content: bytes | str, *, synced: bool = True) -> None:
-        """Create a file with a new inode. Replace an existing one."""
-        self._take(path)
+        """Create a file with a new inode, replacing any existing file."""
+        self._pop(path)
         self.write(path, content, synced=synced)
 
     def read(self, path: str) -> bytes:
         return self._files[path].content
 
     def text(self, path: str, missing: str = "") -> str:
-        """Return the text of a file without newlines at its end, as `$(cat FILE)` does."""
+        """Return a file's text without trailing newlines, as `$(cat FILE)` does."""
         return self.read(path).decode().rstrip("\n") if self.is_file(path) else missing
 
     def sha256(self, path: str) -> str:
@@ -85,25 +85,25 @@ class Disk:
     def is_folder(self, path: str) -> bool:
         return bool(self.below(path))
 
-    def below(self, folder: str) -> list[str]:
-        """Return the paths of all files in a folder and its subfolders."""
+    def below(self, directory: str) -> list[str]:
+        """Return the paths of all files under a directory, recursively."""
         after = chr(ord("/") + 1)
-        return self._paths[bisect_left(self._paths, f"{folder}/") : bisect_left(self._paths, f"{folder}{after}")]
+        return self._paths[bisect_left(self._paths, f"{directory}/") : bisect_left(self._paths, f"{directory}{after}")]
 
     def remove(self, path: str) -> None:
-        """Remove a file or a whole folder. Do nothing if it does not exist."""
+        """Remove a file or a directory tree, if it exists."""
         for old in [path, *self.below(path)]:
-            self._take(old)
+            self._pop(old)
 
     def move(self, path: str, to: str) -> None:
-        """Rename a folder or a file. A file replaces an existing one."""
+        """Rename a directory or a file. A file replaces an existing target."""
         for old in [path, *self.below(path)]:
             new = to + old.removeprefix(path)
             self._unsynced.discard(new)
             if old in self._unsynced:
                 self._unsynced.remove(old)
                 self._unsynced.add(new)
-            if file := self._take(old):
+            if file := self._pop(old):
                 self._put(new, file)
 
     def link(self, path: str, to: str) -> bool:
@@ -117,6 +117,6 @@ class Disk:
         return self._files[path].inode
 
     def stat(self, path: str) -> str:
-        """`stat -c '%d %i %W %s %n'`"""
+        """Return the output of `stat -c '%d %i %W %s %n'`."""
         file = self._files[path]
         return f"1 {file.inode} {file.inode} {len(file.content)} {path}"

@@ -1,4 +1,4 @@
-"""An operator who types every `next:` line as it is printed. From any state, that must end in a serving cluster."""
+"""An operator who runs every `next:` line as printed. From any state, this must lead to a serving cluster."""
 
 from __future__ import annotations
 
@@ -22,70 +22,70 @@ Beginning = Callable[[World], Awaitable[Ending]]
 
 
 def follow(begin: Beginning, vendor: Vendor | None = None) -> Story:
-    """Run the first commands, then each next one. ``Story.did`` names the commands that were followed."""
+    """Run the initial commands, then each suggested one. ``ScenarioResult.operation`` lists the suggested commands."""
 
-    async def told() -> Story:
+    async def main() -> Story:
         world = make_world(vendor)
         world.live()
-        story, typed = Story(endings=[await begin(world)]), []
-        while step := await _next_step(world, story.endings[-1]):
+        scenario, typed = Story(endings=[await begin(world)]), []
+        while step := await _next_step(world, scenario.endings[-1]):
             if len(typed) == MOST_COMMANDS:
-                story.violations.append(f"following next: never ends: {' '.join(typed)}")
+                scenario.violations.append(f"following next: never finishes: {' '.join(typed)}")
                 break
             typed.append(step.words[0])
-            story.endings.append(await _type(world, step, len(typed)))
-        there = [host for host in world.hosts.values() if host.name not in world.gone_workers]
-        wrong = [what for host in world.masters for what in serves(world, host)]
-        wrong += [what for host in there for what in left_stopped(host)]
-        story.violations += [f"following next: ends here: {what}" for what in wrong]
-        story.violations += [what for what in world.witness.violations if "a command exits" in what]
-        story.did = " ".join(typed)
-        return story
+            scenario.endings.append(await _run_command(world, step, len(typed)))
+        hosts = [host for host in world.hosts.values() if host.name not in world.gone_workers]
+        problems = [violation for host in world.masters for violation in serves(world, host)]
+        problems += [violation for host in hosts for violation in left_stopped(host)]
+        scenario.violations += [f"after following next: {violation}" for violation in problems]
+        scenario.violations += [violation for violation in world.witness.violations if "a command exits" in violation]
+        scenario.did = " ".join(typed)
+        return scenario
 
-    return play(told())
+    return play(main())
 
 
-async def _next_step(world: World, ending: Ending) -> NextStep | None:
-    """Return the command that the last one has printed. After a laptop has died, the operator asks `status`."""
+async def _next_step(world: World, session: Ending) -> NextStep | None:
+    """Return the command that the previous one suggested. After a laptop crash, the operator runs `status`."""
     await asyncio.sleep(SILENCE_S)
-    if ending.result and ending.plan:
-        step = next_command(ending.plan, ending.result)
-        return step if step.kind == "ours" else None  # kubectl: the operator looks at the cluster
-    step = ending.error.next_step if ending.error else ours("status", ending.run or RUN)
-    if ending.error and never_began(ending.error):
+    if session.result and session.plan:
+        step = next_command(session.plan, session.result)
+        return step if step.kind == "ours" else None  # a kubectl command only inspects the cluster
+    step = session.error.next_step if session.error else ours("status", session.run or RUN)
+    if session.error and never_began(session.error):
         return ours("plan")
     if step and step.words[0] == "status":
-        found = await status(world, step.words[1])
-        if "--watch" in found.ways[0].command.words:  # the operator watches until the holder's steps have ended
+        outlook = await status(world, step.words[1])
+        if "--watch" in outlook.ways[0].command.words:  # the operator watches until the holder's steps have ended
             await asyncio.sleep(20 * SILENCE_S)
-            found = await status(world, step.words[1])
-        return found.ways[0].command if found.is_open or found.sentence.startswith("UNDONE") else None
+            outlook = await status(world, step.words[1])
+        return outlook.ways[0].command if outlook.is_open or outlook.sentence.startswith("UNDONE") else None
     return step
 
 
-async def _type(world: World, step: NextStep, number: int) -> Ending:
+async def _run_command(world: World, step: NextStep, number: int) -> Ending:
     command, *words = step.words
-    world.late = frozenset(_values("--late", words))
-    world.inventory = world.inventory.leave_out(_values("--without", words))
+    world.late = frozenset(_option_values("--late", words))
+    world.inventory = world.inventory.leave_out(_option_values("--without", words))
     if command == "resume":
         return await resume(world, words[0])
     if command in ("abort", "rollback", "unlock"):
         return await take_back(world, cast(Kind, command), words[0])
     assert command in ("plan", "restore"), step
     plan = make_plan(world.inventory, f"{RUN}{number}", manual="manual" in words, serves=bool(world.quorum()))
-    taken_over = _values("--take-over", words)
+    taken_over = _option_values("--take-over", words)
     return await (take_over(world, plan, taken_over[0]) if taken_over else restore(world, plan))
 
 
-def _values(option: str, words: list[str]) -> list[str]:
+def _option_values(option: str, words: list[str]) -> list[str]:
     return [words[index + 1] for index, word in enumerate(words) if word == option]
 
 
-# --- how stories begin ------------------------------------------------------------------------------------
+# --- initial commands of scenarios ------------------------------------------------------------------------
 
 
 def restoring(faults: Faults | None = None, *, disaster: bool = False) -> Beginning:
-    """Return a restore with these faults. In a ``disaster``, two of three databases are destroyed before."""
+    """Return a restore with these faults. In a ``disaster``, two of the three databases are destroyed first."""
 
     async def begin(world: World) -> Ending:
         for host in world.masters[:2] if disaster else ():
@@ -97,7 +97,7 @@ def restoring(faults: Faults | None = None, *, disaster: bool = False) -> Beginn
 
 
 def undoing(kind: Kind, first: Beginning, faults: Faults | None = None, *overrides: str) -> Beginning:
-    """Return an undo with these faults, after another beginning."""
+    """Return an undo with these faults, which runs after the commands of ``first``."""
 
     async def begin(world: World) -> Ending:
         await first(world)
@@ -108,7 +108,7 @@ def undoing(kind: Kind, first: Beginning, faults: Faults | None = None, *overrid
 
 
 async def restoring_without_a_worker(world: World) -> Ending:
-    """Restore a cluster whose worker is switched off for good."""
+    """Restore a cluster whose worker is permanently switched off."""
     world.gone_workers.add("worker-1")
     world.hosts["worker-1"].destroy()
     return await restoring()(world)

@@ -12,10 +12,10 @@ OLD, RESTORED, HALF, EMPTY = "old", "restored", "half-restored", "empty"
 
 @dataclass(frozen=True, slots=True)
 class History:
-    """All writes since the creation of the cluster. The revision is their number plus ``bumped``.
+    """All writes since the cluster was created. The revision is the number of writes plus ``bumped``.
 
-    ``log`` names the raft log that contains them: two members with different logs must never serve at the same time,
-    even if their cluster ids are equal. ``bumped`` is the amount by which restores have raised the revision.
+    ``log`` names the raft log that contains the writes. Two members with different logs must never serve at the same
+    time, even if their cluster ids are equal. ``bumped`` is the amount by which restores have raised the revision.
     """
 
     cluster_id: str
@@ -40,16 +40,16 @@ class History:
         return self if log == self.log else replace(self, log=log)
 
     def shows_hash(self, revision: int) -> bool:
-        """Return True if etcd has a hash of this revision: it is not compacted, and it exists already.
+        """Return True if etcd can hash this revision, which must exist and must not be compacted.
 
-        A server whose tool can bump also shows the hash of the compacted revision (etcd 3.6,
-        server/storage/mvcc/kvstore.go, hashByRev; 3.5.16 does, too).
+        A server whose tool supports bumping can also hash the compacted revision itself (etcd 3.6,
+        server/storage/mvcc/kvstore.go, hashByRev; also 3.5.16).
         """
         oldest = self.compacted if self.bumped else self.compacted + 1
         return oldest <= revision <= self.revision
 
     def hash_answer(self, revision: int) -> dict[str, object]:
-        """Return the answer of the peer port."""
+        """Return the HashKV response of the peer port."""
         return {
             "header": {"revision": self.revision},
             "hash": self.hash_kv(revision),
@@ -60,7 +60,7 @@ class History:
         return replace(self, compacted=max(self.compacted, revision))
 
     def bump(self, amount: int) -> History:
-        """Do what `--bump-revision AMOUNT --mark-compacted` does: all before the newest revision is compacted."""
+        """Raise the revision and compact all older ones, as `--bump-revision AMOUNT --mark-compacted` does."""
         bumped = replace(self, bumped=self.bumped + amount)
         return bumped.compact(bumped.revision)
 
@@ -75,7 +75,7 @@ class History:
 
 
 def to_file(history: History) -> bytes:
-    """Return the content of a database file or of a snapshot. Both are the same in the simulation."""
+    """Return the content of a database file or a snapshot. The simulator uses one format for both."""
     return json.dumps([history.cluster_id, history.log, history.writes, history.compacted, history.bumped]).encode()
 
 

@@ -1,4 +1,4 @@
-"""One simulated machine: its disk, its units, its etcd pod, and the acts that laptops send to it."""
+"""One simulated machine: its disk, its units, its etcd pod, and the actions that laptops send to it."""
 
 from __future__ import annotations
 
@@ -29,21 +29,21 @@ LATE_API_LIVES_S = 20.0
 
 @dataclass(frozen=True, slots=True)
 class Vendor:
-    """The vendor's behaviour that its documentation does not describe. The defaults are the worst case."""
+    """Undocumented behaviour of the vendor's software. The defaults are the worst case."""
 
     ignores_restore: bool = False
     leaves_restore_db: bool = False
     keeps_old_data: bool = False
-    live_restore: bool = False  # Docker's option: containers continue without it
-    pods_outlive: bool = True  # so do those of workers, where nobody looks for that option
-    api_outlives: bool = True  # an API server that hangs at shutdown outlives Docker: only our signal ends it
-    late_api_s: float | None = None  # a container that was being created runs so much later, until it misses its etcd
+    live_restore: bool = False  # Docker's option that keeps containers running without the daemon
+    pods_outlive: bool = True  # workers' containers outlive Docker too, because nothing checks that option there
+    api_outlives: bool = True  # an API server that hangs at shutdown outlives Docker; only our signal kills it
+    late_api_s: float | None = None  # an API server that was being created starts this late, and exits without etcd
     fresh_token: bool = False
-    idle: bool = False  # the manual strategy restores, without the vendor's software
+    idle: bool = False  # the manual strategy restores, so the vendor's software does not
 
 
 class Witness(Protocol):
-    """Observer of a host: it gets the events that violate an invariant if they occur at the wrong time."""
+    """Receives the host events that violate an invariant if they occur at the wrong time."""
 
     def etcd_starts(self, host: SimHost) -> None: ...
 
@@ -52,7 +52,7 @@ class Witness(Protocol):
 
 @dataclass(slots=True)
 class Pod:
-    """The pod of etcd: it restores a scheduled snapshot, then runs etcd."""
+    """The etcd pod, which restores a scheduled snapshot and then runs etcd."""
 
     ready_at_s: float
     restores: bool
@@ -61,14 +61,14 @@ class Pod:
 
 @dataclass(slots=True)
 class ApiServer:
-    """One API server process. Its port closes when etcd ends or when it gets a signal; its cache does not change."""
+    """One API server process. Its port closes when etcd stops or on a signal. Its cache never changes."""
 
     cached_log: str
     port_is_open: bool = True
 
 
 class SimHost:
-    """A master or a worker. Only ``reboot``, the ticks of the world and the programs that it runs change it."""
+    """A master or a worker. Its state changes only through ``reboot``, clock ticks and the scripts that it runs."""
 
     def __init__(self, name: str, *, is_master: bool, vendor: Vendor, witness: Witness) -> None:
         self.name = name
@@ -87,11 +87,11 @@ class SimHost:
         self.works_on_data = ""
         self._boots_at_s = 0.0
         self.first_inode = 0
-        self._witness = witness
+        self._observer = witness
 
     @property
     def answers(self) -> bool:
-        """Return True if the laptop can reach it."""
+        """Return True if the laptop can reach this host."""
         return self.is_up and self.is_reachable
 
     @property
@@ -100,7 +100,7 @@ class SimHost:
 
     @property
     def log(self) -> str:
-        """Return the raft log that its etcd serves; empty if etcd does not run."""
+        """Return the raft log that this host's etcd serves, or an empty string if etcd is not running."""
         return self.pod.etcd.log if self.pod and self.pod.etcd else ""
 
     def set_etcd(self, history: History) -> None:
@@ -110,17 +110,17 @@ class SimHost:
 
     @property
     def pods_run(self) -> bool:
-        """Return True if the pods of a master run. An API server is one of them."""
+        """Return True if this is a master whose pods, including the API server, are running."""
         return self.is_master and self.etcd is not None
 
     @property
     def was_stopped_by_run(self) -> bool:
-        """Return True if the run that holds the host has begun to stop Docker, and etcd does not run."""
+        """Return True if the run that holds the host has started to stop Docker, and etcd is not running."""
         steps = f"{STATE}/{self.disk.text(f'{STATE}/hold')}/steps/down.unit.docker"
         return self.etcd is None and any(path.endswith("/started") for path in self.disk.below(steps))
 
     def known(self) -> History | None:
-        """Return the data of this master's member folder, whether etcd runs or not."""
+        """Return the data in this master's member directory, whether or not etcd is running."""
         if self.etcd:
             return self.etcd
         try:
@@ -129,7 +129,7 @@ class SimHost:
             return None
 
     def load(self, member: str) -> History:
-        """Return what an etcd reads from a member folder. Without its raft log a database starts, with wrong data."""
+        """Return the data that etcd reads from a member directory. Without a WAL, etcd starts with wrong data."""
         history = from_file(self.disk.read(f"{member}/snap/db"))
         if not self.disk.is_file(f"{member}/wal/0.wal"):
             return replace(history, log=HALF)
@@ -137,7 +137,7 @@ class SimHost:
 
     @contextmanager
     def at_work(self, step: str) -> Iterator[None]:
-        """Mark the time in which an act reads or changes etcd's files."""
+        """Mark the period in which an action reads or changes etcd's files."""
         self.works_on_data = step
         try:
             yield
@@ -147,8 +147,8 @@ class SimHost:
     # --- power ------------------------------------------------------------------------------------------
 
     def reboot(self, now_s: float, *, in_good_order: bool = False) -> None:
-        """End all processes at once, and boot ``BOOT_S`` seconds later."""
-        self._end_pod()
+        """Kill all processes at once, and boot ``BOOT_S`` seconds later."""
+        self._stop_pod()
         self.api = None
         self.pods_since_s = now_s
         if not in_good_order:
@@ -174,58 +174,58 @@ class SimHost:
         if not self.is_master:
             return
         if self.pod is None and self.units.is_active(DOCKER) and self.units.is_active(KUBELET):
-            self._begin_pod(now_s)
+            self._start_pod(now_s)
         elif self.pod and self.pod.etcd is None and now_s >= self.pod.ready_at_s:
             self._run_etcd(self.pod)
         elif self.pod and self.pod.etcd and self.api is None and self.units.is_active(KUBELET):
             self.api = ApiServer(self.pod.etcd.log)
 
     def end_containers(self) -> None:
-        """End the containers if Docker has ended, unless live-restore is set."""
+        """Stop the containers if Docker has stopped, unless live-restore is set."""
         if self.pod and not self.units.is_active(DOCKER) and not self.vendor.live_restore:
             if self.vendor.late_api_s is not None:
                 asyncio.get_running_loop().call_later(self.vendor.late_api_s, self._run_late_api, ApiServer(self.log))
-            self._end_pod()
-            self._end_api()
+            self._stop_pod()
+            self._stop_api()
 
     def end_etcd(self) -> None:
-        """End etcd by a signal, whatever Docker does."""
+        """Kill etcd with a signal, regardless of Docker."""
         if self.etcd:
-            self._end_pod()
+            self._stop_pod()
 
     def _run_late_api(self, late: ApiServer) -> None:
-        """Run an API server that knows the old data. It ends if no etcd answers it."""
+        """Start an API server that has cached the old data. It exits if no etcd responds."""
 
-        def end() -> None:
+        def exit_without_etcd() -> None:
             if self.api is late and not self.etcd:
                 self.api = None
 
         if self.is_up and not self.api and not self.pod:
             self.api = late
-            asyncio.get_running_loop().call_later(LATE_API_LIVES_S, end)
+            asyncio.get_running_loop().call_later(LATE_API_LIVES_S, exit_without_etcd)
 
-    def _end_api(self) -> None:
+    def _stop_api(self) -> None:
         if self.api and self.vendor.api_outlives:
             self.api.port_is_open = False
         else:
             self.api = None
 
     def wake_docker(self, now_s: float) -> None:
-        """Start Docker by its socket, as a call of its command line does."""
+        """Start Docker through socket activation, as any `docker` command does."""
         if self.units.is_active(SOCKET):
             self.units.start(DOCKER, now_s)
 
     # --- the pod ----------------------------------------------------------------------------------------
 
-    def _begin_pod(self, now_s: float) -> None:
+    def _start_pod(self, now_s: float) -> None:
         restores = self.disk.is_file(ARMED) and not self.vendor.ignores_restore
         self.pod = Pod(now_s + (RESTORE_S if restores else POD_S), restores)
-        self._witness.etcd_starts(self)
+        self._observer.etcd_starts(self)
         if restores:
             if self.vendor.keeps_old_data and self.disk.is_file(DB):
                 self.disk.move(MEMBER, f"{DATA}/member.old-{int(now_s)}")
             self.disk.remove(MEMBER)
-            self.disk.create(DB, self.disk.read(ARMED))  # incomplete: the raft log is written last
+            self.disk.create(DB, self.disk.read(ARMED))  # incomplete: the WAL is written last
 
     def _run_etcd(self, pod: Pod) -> None:
         try:
@@ -235,7 +235,7 @@ class SimHost:
                 self.disk.create(DB, to_file(History("new", EMPTY, ())))
                 self.disk.create(WAL, EMPTY)
             pod.etcd = self.load(MEMBER)
-        except ValueError:  # half a snapshot, or a damaged database: the pod ends and starts again
+        except ValueError:  # a partial snapshot or a damaged database: the pod exits and restarts
             self.pod = None
 
     def _restore(self) -> None:
@@ -247,8 +247,8 @@ class SimHost:
         if not self.vendor.leaves_restore_db:
             self.disk.remove(ARMED)
 
-    def _end_pod(self) -> None:
-        """End the pod in any way. The member keeps all acknowledged writes for its next start."""
+    def _stop_pod(self) -> None:
+        """Stop the pod, whatever the cause. The member keeps all acknowledged writes for its next start."""
         if self.etcd:
             self.disk.write(DB, to_file(self.etcd))
         self.pod = None

@@ -1,4 +1,4 @@
-"""The operator's laptop: it begins a restore and may die during it; another laptop takes over the run."""
+"""The operator's laptop, which starts a restore and may crash. Another laptop then takes over the run."""
 
 from __future__ import annotations
 
@@ -42,8 +42,10 @@ from tests.support import builders
 
 @dataclass(frozen=True, slots=True)
 class Ending:
-    """How the work of one laptop ended: done (a result), failed (an error), or dead (neither). ``run`` is the id of the
-    undo that it has planned, if it has planned one; ``plan`` is what it has carried out."""
+    """How one laptop's command ended: with a result, with an error, or in a crash (neither).
+
+    ``run`` is the id of the undo that the laptop planned, if any. ``plan`` is the plan that it executed.
+    """
 
     line: Line
     result: Result | None = None
@@ -59,17 +61,17 @@ class Ending:
 async def restore(world: World, plan: Plan, faults: Faults | None = None) -> Ending:
     """Run a plan for the first time."""
     world.witness.makes(plan)
-    return await _on_a_laptop(world, faults or {}, lambda laptop: laptop.begin(plan))
+    return await _run_on_new_laptop(world, faults or {}, lambda laptop: laptop.begin(plan))
 
 
 async def resume(world: World, run: str, faults: Faults | None = None, answers: frozenset[str] = frozenset()) -> Ending:
-    """Resume a run from another laptop: find it on the hosts, and leave out the lost ones."""
-    return await _on_a_laptop(world, faults or {}, lambda laptop: laptop.resume(run), answers)
+    """Resume a run from another laptop, which finds the run on the hosts and leaves out lost hosts."""
+    return await _run_on_new_laptop(world, faults or {}, lambda laptop: laptop.resume(run), answers)
 
 
-async def gives_word(world: World, run: str, ending: Ending) -> frozenset[str]:
-    """Return the flags for the operator's next command. If the last error asks for it, he checks the hook first."""
-    if ending.error is None or f"resume with {ANSWER_FLAG} once" not in ending.error.message:
+async def gives_word(world: World, run: str, session: Ending) -> frozenset[str]:
+    """Return the flags for the next command. If the last error asks for it, the operator confirms the hook first."""
+    if session.error is None or f"resume with {ANSWER_FLAG} once" not in session.error.message:
         return frozenset()
     await world.witness.hooks.look(run)
     return frozenset((ANSWER_FLAG,))
@@ -84,23 +86,23 @@ async def take_back(
     world: World, kind: Kind, run: str | None, faults: Faults | None = None, overrides: frozenset[str] = frozenset()
 ) -> Ending:
     """Abort, roll back or finish a run from another laptop."""
-    return await _on_a_laptop(world, faults or {}, lambda laptop: laptop.take_back(kind, run, overrides))
+    return await _run_on_new_laptop(world, faults or {}, lambda laptop: laptop.take_back(kind, run, overrides))
 
 
 async def take_over(world: World, plan: Plan, run: str) -> Ending:
-    """Run a new restore that takes over from that run."""
-    return await _on_a_laptop(world, {}, lambda laptop: laptop.take_over(plan, run))
+    """Run a new restore that takes over from ``run``."""
+    return await _run_on_new_laptop(world, {}, lambda laptop: laptop.take_over(plan, run))
 
 
 async def status(world: World, run: str) -> Outlook:
-    """Return what `status` says of a run."""
+    """Return what `status` reports about a run."""
     cluster = _Laptop(world, Line(), frozenset()).cluster()
     state = await find_run(cluster, run)
     plan = await state.plan(cluster)
     return outlook(plan, state.records, state.claims, state.undone_by, down=await down_in_run(cluster, state, plan))
 
 
-async def _on_a_laptop(
+async def _run_on_new_laptop(
     world: World,
     faults: Faults,
     work: Callable[[_Laptop], Awaitable[Result]],
@@ -108,50 +110,50 @@ async def _on_a_laptop(
 ) -> Ending:
     laptop = _Laptop(world, Line(faults), answers)
     task = asyncio.ensure_future(laptop.command(work))
-    laptop.line.belongs_to(task)
+    laptop.link.belongs_to(task)
     try:
-        return Ending(laptop.line, result=await task, run=laptop.run, plan=laptop.plan)
+        return Ending(laptop.link, result=await task, run=laptop.run, plan=laptop.plan)
     except asyncio.CancelledError:
-        return Ending(laptop.line, run=laptop.run)
+        return Ending(laptop.link, run=laptop.run)
     except OrchestratorError as error:
-        return Ending(laptop.line, error=error, run=laptop.run, plan=laptop.plan)
+        return Ending(laptop.link, error=error, run=laptop.run, plan=laptop.plan)
     finally:
-        laptop.line.hang_up()
+        laptop.link.hang_up()
 
 
 class _Laptop:
-    def __init__(self, world: World, line: Line, answers: frozenset[str]) -> None:
+    def __init__(self, world: World, link: Line, answers: frozenset[str]) -> None:
         world.laptops += 1
         self.world = world
-        self.line = line
+        self.link = link
         self.run = ""
         self.plan: Plan | None = None
         self.answers = answers
-        self.remotes = {name: SimRemote(world, host, line) for name, host in world.hosts.items()}
+        self.remotes = {name: SimRemote(world, host, link) for name, host in world.hosts.items()}
 
     async def command(self, work: Callable[[_Laptop], Awaitable[Result]]) -> Result:
-        """Run a command as ``cli.session.opened`` does, and check that its end names what is held."""
+        """Run a command as the CLI does, and check that its final output names the held masters."""
         try:
             result = await work(self)
         except OrchestratorError as error:
             await add_what_is_down(self.cluster(), error)
-            self._check_told(error.down)
+            self._check_reported_outage(error.down)
             raise
-        self._check_told(result.down)
+        self._check_reported_outage(result.down)
         return result
 
-    def _check_told(self, down: Mapping[str, Sequence[str]] | None) -> None:
-        """A laptop that could not ask the hosts says nothing, and a host may lie to it."""
-        if down is not None and self.world.liar is None and not self.line.faults:
+    def _check_reported_outage(self, down: Mapping[str, Sequence[str]] | None) -> None:
+        """Check the reported outage, unless the laptop could not query the hosts or a host may have lied."""
+        if down is not None and self.world.byzantine is None and not self.link.faults:
             self.world.witness.command_ends(down)
 
     async def begin(self, plan: Plan) -> Result:
-        return await self.carry_out(plan, 1)
+        return await self.run_attempt(plan, 1)
 
-    async def carry_out(self, plan: Plan, attempt: int, stored: Plan | None = None) -> Result:
-        """Run one attempt, as ``app.running.run_plan`` does."""
+    async def run_attempt(self, plan: Plan, attempt: int, stored: Plan | None = None) -> Result:
+        """Run one attempt, as the product's ``run_plan`` does."""
         self.plan = plan
-        self.line.may_run(plan)
+        self.link.may_run(plan)
         self.world.witness.allows_late |= bool(self.world.late)
         name = f"{attempt}-{self.world.laptops:06x}"
         coordinator = Coordinator(
@@ -159,36 +161,36 @@ class _Laptop:
             attempt=name,
             remotes=self.remotes,
             clock=VirtualClock(),
-            journal=_Paper(),
-            reporter=_Silence(self.line),
+            journal=_MemoryJournal(),
+            reporter=_SilentReporter(self.link),
             plan_source=BytesSource(canonical_json(stored or plan).encode()),
             open_source=self._open_source,
-            ask=self._ask,
-            hooks=Hooks(plan, name, self.remotes, VirtualClock(), self._run_here, self.answers),
+            ask=self._confirm_pause,
+            hooks=Hooks(plan, name, self.remotes, VirtualClock(), self._run_local_hook, self.answers),
             late=self.world.late,
         )
         try:
             return await coordinate(self.cluster(), coordinator)
         finally:
-            await self._say_goodbye(plan, name)
+            await self._stop_heartbeats(plan, name)
 
     async def resume(self, run: str) -> Result:
-        """Resume a run, as ``app.running.resume`` does: the hosts know what is done and which attempt is next."""
-        known, plan = await prepare_resume(self.cluster(), run)
-        self.world.witness.resumes(known.plan)
-        return await self.carry_out(plan, known.state.newest_attempt + 1, known.plan)
+        """Resume a run as the product does: the hosts record what is done and which attempt is next."""
+        loaded, plan = await prepare_resume(self.cluster(), run)
+        self.world.witness.resumes(loaded.plan)
+        return await self.run_attempt(plan, loaded.state.newest_attempt + 1, loaded.plan)
 
     async def take_over(self, plan: Plan, run: str) -> Result:
-        """Plan and run a restore as `restore --take-over` does; ``plan`` is the same restore without that option."""
+        """Plan and run a restore as `restore --take-over` does. ``plan`` is the same restore without that option."""
         cluster = self.cluster()
-        predecessor, seen = await find_predecessor(cluster, run), await cluster.observe()
-        await refuse_open_run(cluster, seen, run)
-        views = {name: with_data_entries(view, self.world.hosts[name]) for name, view in seen.views.items()}
+        predecessor, observation = await find_predecessor(cluster, run), await cluster.observe()
+        await refuse_open_run(cluster, observation, run)
+        views = {name: with_data_entries(view, self.world.hosts[name]) for name, view in observation.views.items()}
         plan = take_over_from(predecessor, plan, cluster, views)
         self.run = plan.run
         self.world.witness.makes(plan)
         self.world.witness.takes_over(plan, run)
-        return await self.carry_out(plan, 1)
+        return await self.run_attempt(plan, 1)
 
     async def take_back(self, kind: Kind, run: str | None, overrides: frozenset[str]) -> Result:
         """Plan and run an undo, as `orchestrator abort`, `rollback` and `finish` do after the plan is confirmed."""
@@ -196,7 +198,7 @@ class _Laptop:
         self.run = plan.run
         self.world.witness.makes(plan)
         self.world.witness.takes_over(plan, plan.undoes)
-        return await self.carry_out(plan, 1)
+        return await self.run_attempt(plan, 1)
 
     def cluster(self) -> Cluster:
         return Cluster(
@@ -205,42 +207,42 @@ class _Laptop:
             scripts=builders.scripts(),
             opened=Connections({name: remote for name, remote in self.remotes.items() if name not in self.world.lost}),
             clock=cast(SystemClock, VirtualClock()),
-            reporter=_Silence(self.line),
+            reporter=_SilentReporter(self.link),
             late=self.world.late,
         )
 
-    async def _say_goodbye(self, plan: Plan, attempt: str) -> None:
-        if not self.line.is_gone:
+    async def _stop_heartbeats(self, plan: Plan, attempt: str) -> None:
+        if not self.link.is_gone:
             masters = [name for name in plan.masters if name not in self.world.late]
             end = Script(file="claim/end_heartbeat.sh").command(builders.scripts()["claim/end_heartbeat.sh"])
             await asyncio.gather(*(self.remotes[name].act("attempt.end", attempt, end) for name in masters))
 
-    async def _ask(self, pause: Pause) -> bool:
-        """Act as the operator in a pause: wait ``pause_s`` seconds, do the work, and confirm it."""
+    async def _confirm_pause(self, pause: Pause) -> bool:
+        """Act as the operator in a pause: wait ``pause_s`` seconds, do the work, and confirm."""
         await asyncio.sleep(self.world.pause_s)
         if self.world.in_the_pause:
             self.world.in_the_pause(self.world)
         return True
 
-    async def _run_here(self, hook: LocalHook, name: str) -> Outcome:
-        """Run a program on this laptop. The laptop may die before, during or after it."""
-        fault = await self.line.next("hook", LAPTOP, name, awake=True)
-        fate, ledger = fault.fate if fault else None, self.world.witness.hooks
-        if fate is Fate.LOST:
-            await self.line.crash()
-        ran = ledger.begins(hook.argv, hook.env, LAPTOP)
-        program = asyncio.create_task(ledger.work(ran, lambda: asyncio.sleep(TAKES_S)))
-        self.line.keep(program)
-        if fate in (Fate.LATE, Fate.AFTER_SETTLE, Fate.DIED):
+    async def _run_local_hook(self, hook: LocalHook, name: str) -> Outcome:
+        """Run a hook on this laptop. The laptop may crash before, during or after the hook."""
+        fault = await self.link.next("hook", LAPTOP, name, awake=True)
+        fault_kind, ledger = fault.kind if fault else None, self.world.witness.hooks
+        if fault_kind is Fate.LOST:
+            await self.link.crash()
+        execution = ledger.begins(hook.argv, hook.env, LAPTOP)
+        task = asyncio.create_task(ledger.work(execution, lambda: asyncio.sleep(TAKES_S)))
+        self.link.keep(task)
+        if fault_kind in (Fate.LATE, Fate.AFTER_SETTLE, Fate.DIED):
             await asyncio.sleep(TAKES_S / 2)
-            if fate is Fate.DIED:
-                program.cancel()
-            await self.line.crash()
-        await asyncio.wait({program})
-        code = 1 if fate is Fate.FULL else program.result()
-        ran.code = code
-        if fate is Fate.DONE:
-            await self.line.crash()
+            if fault_kind is Fate.DIED:
+                task.cancel()
+            await self.link.crash()
+        await asyncio.wait({task})
+        code = 1 if fault_kind is Fate.FULL else task.result()
+        execution.code = code
+        if fault_kind is Fate.DONE:
+            await self.link.crash()
         return Outcome(Ended.FAILED if code else Ended.DONE, code)
 
     async def _open_source(self, push: Push) -> Source:
@@ -255,7 +257,7 @@ class _Laptop:
 
 
 @dataclass(slots=True)
-class _Paper:
+class _MemoryJournal:
     """Implement ``ports.Journal`` in memory."""
 
     lines: list[tuple[str, dict[str, Any]]] = field(default_factory=list)
@@ -266,15 +268,15 @@ class _Paper:
 
 
 @dataclass(frozen=True, slots=True)
-class _Silence:
-    """Implement ``ports.Reporter`` without output. ``line`` learns which phase runs."""
+class _SilentReporter:
+    """Implement ``ports.Reporter`` without output, and record the current phase on the laptop's link."""
 
-    line: Line
+    link: Line
 
     def begin(self, phases: tuple[str, ...]) -> None: ...
 
     def phase(self, name: str, title: str, hosts: tuple[str, ...]) -> None:
-        self.line.phase = name
+        self.link.phase = name
 
     def step(self, host: str, step: str, state: str, detail: str = "") -> None: ...
 

@@ -1,4 +1,4 @@
-"""The programs that change nothing, and the text that they print."""
+"""The simulated read-only scripts (probes) and their output."""
 
 from __future__ import annotations
 
@@ -45,21 +45,21 @@ async def scheduled(world: World, host: SimHost, call: Call) -> int:
 
 
 def has_lifted(host: SimHost, call: Call) -> bool:
-    """Return True if the run has since let the host start, and the call allows that."""
+    """Return True if the run has already lifted the host's hold, and the call accepts that."""
     return bool(call["lifts"]) and any(path.endswith("/started") for path in host.disk.below(call["lifts"]))
 
 
 async def resolves(world: World, host: SimHost, call: Call) -> int:
-    known = {
+    entries = {
         (name, words[0])
         for line in host.disk.text("/etc/hosts").splitlines()
         if (words := line.partition("#")[0].split())
         for name in words[1:]
     }
-    wrong = [pair for pair in call.args if tuple(pair.split("=")) not in known]
-    for pair in wrong:
+    unresolved = [pair for pair in call.args if tuple(pair.split("=")) not in entries]
+    for pair in unresolved:
         call.say(f"{pair} does not resolve")
-    return 1 if wrong else 0
+    return 1 if unresolved else 0
 
 
 async def inactive(world: World, host: SimHost, call: Call) -> int:
@@ -72,11 +72,11 @@ async def inactive(world: World, host: SimHost, call: Call) -> int:
 async def quiet(world: World, host: SimHost, call: Call) -> int:
     if has_lifted(host, call):
         return 0
-    return say_what_lives(host, call)
+    return report_live_processes(host, call)
 
 
-def say_what_lives(host: SimHost, call: Call) -> int:
-    """Print the processes of the control plane that are alive. Return 1 if there are any."""
+def report_live_processes(host: SimHost, call: Call) -> int:
+    """Print the live processes of the control plane. Return 1 if there are any."""
     if host.api and host.api.port_is_open:
         call.say("port 6443 still listens")
     if host.api:
@@ -87,7 +87,7 @@ def say_what_lives(host: SimHost, call: Call) -> int:
 async def down(world: World, host: SimHost, call: Call) -> int:
     if host.etcd:
         call.say("an etcd still has its database open")
-    say_what_lives(host, call)
+    report_live_processes(host, call)
     await inactive(world, host, Call(call.args, said=call.said))
     return 1 if call.said else 0
 
@@ -104,45 +104,45 @@ async def held(world: World, host: SimHost, call: Call) -> int:
 
 
 async def kept(world: World, host: SimHost, call: Call) -> int:
-    folder = call["kept"]
+    directory = call["kept"]
     listing = f"{call['state']}/{call['run']}/kept"
     if not host.disk.is_file(listing):
         call.say("the old data is not kept yet")
         return 1
-    if host.disk.text(listing) == "none" or host.disk.is_folder(folder):
+    if host.disk.text(listing) == "none" or host.disk.is_folder(directory):
         return 0
-    call.say(f"{folder} is gone")
+    call.say(f"{directory} is gone")
     return 1
 
 
 async def proof(world: World, host: SimHost, call: Call) -> int:
-    folder, data, member, revision = f"{call['state']}/{call['run']}", call["data"], call["member"], call["revision"]
-    give_up_s = now_s() + (5 if host.disk.below(call["starts"]) else 0)
-    while not host.etcd and now_s() < give_up_s:
+    directory, data, member, revision = f"{call['state']}/{call['run']}", call["data"], call["member"], call["revision"]
+    deadline_s = now_s() + (5 if host.disk.below(call["starts"]) else 0)
+    while not host.etcd and now_s() < deadline_s:
         await asyncio.sleep(0.3)
     etcd = host.etcd
     files = "".join(f"{host.disk.stat(path)}\n" for path in host.disk.below(member))
     armed = "".join(f"{name}\n" for name in ("restore.db", "command") if host.disk.is_file(f"{data}/{name}"))
     cluster = f"X-Etcd-Cluster-Id: {etcd.cluster_id}\r\n" if etcd else ""
-    at, now = (hash_kv(etcd, asked) if etcd else "" for asked in (int(revision), 0))
-    is_refused = bool(etcd) and '"hash":' not in at
-    said = {
-        "hashkv": at,
+    hash_at_revision, hash_now = (hash_kv(etcd, requested) if etcd else "" for requested in (int(revision), 0))
+    is_refused = bool(etcd) and '"hash":' not in hash_at_revision
+    facts = {
+        "hashkv": hash_at_revision,
         **(hashkv_round(etcd) if etcd and is_refused else {}),
-        "hashkv_now": now if is_refused else at,
+        "hashkv_now": hash_now if is_refused else hash_at_revision,
         "members": http([], cluster) if etcd else "",
         "health": http({"health": "true"}) if call["client_url"] and world.has_quorum(host) else "",
         "files": files,
-        "kept": host.disk.text(f"{folder}/kept"),
+        "kept": host.disk.text(f"{directory}/kept"),
         "armed": armed,
-        "witnessed": host.disk.text(f"{folder}/witnessed"),
+        "witnessed": host.disk.text(f"{directory}/witnessed"),
     }
-    call.said += [fact(name, value) for name, value in said.items()]
+    call.said += [fact(name, value) for name, value in facts.items()]
     return 0
 
 
 def hash_kv(etcd: History, revision: int) -> str:
-    """Return etcd's HTTP answer. Revision 0 is the newest; etcd refuses a compacted or a future revision."""
+    """Return etcd's HTTP response. Revision 0 means the newest; etcd rejects a compacted or future revision."""
     if revision and not etcd.shows_hash(revision):
         return "HTTP/1.0 400 Bad Request\r\n\r\nmvcc: required revision has been compacted, or is a future revision"
     return http(etcd.hash_answer(revision or etcd.revision))
@@ -198,7 +198,7 @@ async def lease(world: World, host: SimHost, call: Call) -> int:
 
 
 def whose(host: SimHost, call: Call, state: str) -> None:
-    """Print what `run_facts.sh` prints: the run that holds the host, and the attempts that it knows."""
+    """Print what `run_facts.sh` prints: the run that holds the host, and the attempts that the host knows."""
     disk = host.disk
     if not disk.is_folder(state):
         return
@@ -220,19 +220,20 @@ async def runs(world: World, host: SimHost, call: Call) -> int:
     whose(host, call, state)
     if not run and disk.is_file(f"{state}/claim"):
         run = json.loads(disk.text(f"{state}/claim"))["run"]
-    own = f"{state}/{run}"
-    if not run or not disk.is_folder(own):
+    run_dir = f"{state}/{run}"
+    if not run or not disk.is_folder(run_dir):
         return 0
     call.say(fact("run", run))
     records = host.acts.records(run)
     lines = (
-        f"act {it.step} {it.attempt} {it.state} {'-' if it.exit_code is None else it.exit_code}\n" for it in records
+        f"act {record.step} {record.attempt} {record.state} {'-' if record.exit_code is None else record.exit_code}\n"
+        for record in records
     )
     call.say(fact("acts", "".join(lines)))
-    if disk.is_file(f"{own}/undone"):
-        call.say(fact("undone", disk.text(f"{own}/undone")))
-    if disk.is_file(f"{own}/plan.json"):
-        call.say(fact("plan_sha256", disk.sha256(f"{own}/plan.json")))
+    if disk.is_file(f"{run_dir}/undone"):
+        call.say(fact("undone", disk.text(f"{run_dir}/undone")))
+    if disk.is_file(f"{run_dir}/plan.json"):
+        call.say(fact("plan_sha256", disk.sha256(f"{run_dir}/plan.json")))
     return 0
 
 
@@ -252,4 +253,4 @@ LOOKS: dict[str, Program] = TOOLS | {
     "workers/is_node_ready.sh": lease,
     "workers/is_restarted.sh": restarted,
 }
-"""Programs that change nothing, by their names."""
+"""The read-only scripts, by name."""

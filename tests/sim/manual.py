@@ -1,4 +1,4 @@
-"""The programs of the manual strategy. Each does what the script of its name does; one runs etcd's own tool."""
+"""The simulated scripts of the manual strategy. Each mirrors its real script; one of them runs etcd's own tool."""
 
 from __future__ import annotations
 
@@ -33,16 +33,16 @@ async def restore(world: World, host: SimHost, call: Call) -> int:
         disk.remove(old)
     if not disk.is_file(path) or not disk.is_file(snapshot):
         return 1
-    known = from_file(disk.read(snapshot))
-    known = known.bump(int(call["bump"])) if call["bump"] else known
+    history = from_file(disk.read(snapshot))
+    history = history.bump(int(call["bump"])) if call["bump"] else history
     ids = predict_ids(parse_initial_cluster(cluster), token)
     world.sizes[ids.cluster] = len(ids.members)
-    database, log = f"{staged}.part/member/snap/db", f"{staged}.part/member/wal/0.wal"
-    disk.create(database, to_file(replace(known, cluster_id=ids.cluster, log=RESTORED)), synced=False)
+    database, wal = f"{staged}.part/member/snap/db", f"{staged}.part/member/wal/0.wal"
+    disk.create(database, to_file(replace(history, cluster_id=ids.cluster, log=RESTORED)), synced=False)
     await call.work()
-    disk.create(log, RESTORED, synced=False)  # the tool writes the log last
+    disk.create(wal, RESTORED, synced=False)  # the tool writes the WAL last
     await call.work()
-    disk.sync(database, log)
+    disk.sync(database, wal)
     disk.move(f"{staged}.part", staged)
     await call.work()
     disk.create(f"{listing}.part", listed(host, f"{staged}/member"), synced=False)
@@ -51,28 +51,28 @@ async def restore(world: World, host: SimHost, call: Call) -> int:
     return 0
 
 
-def listed(host: SimHost, folder: str) -> str:
-    """Return what `list_restored` of ``member_files.sh`` prints: it identifies these files among all others."""
+def listed(host: SimHost, directory: str) -> str:
+    """Return what `list_restored` of ``member_files.sh`` prints, which identifies these files uniquely."""
     rows = (
-        f"{host.disk.inode(path)} {host.disk.inode(path)} {len(host.disk.read(path))} .{path.removeprefix(folder)}"
-        for path in host.disk.below(folder)
+        f"{host.disk.inode(path)} {host.disk.inode(path)} {len(host.disk.read(path))} .{path.removeprefix(directory)}"
+        for path in host.disk.below(directory)
     )
     return "".join(f"{row}\n" for row in sorted(rows))
 
 
-def stats(host: SimHost, folder: str) -> str:
+def stats(host: SimHost, directory: str) -> str:
     """Return what `list_old` of ``member_files.sh`` prints."""
-    return listed(host, folder)
+    return listed(host, directory)
 
 
 async def staged(world: World, host: SimHost, call: Call) -> int:
-    snapshot, sha256, folder = call["path"], call["sha256"], call["staged"]
+    snapshot, sha256, directory = call["path"], call["sha256"], call["staged"]
     disk, listing = host.disk, f"{call['state']}/{call['run']}/staged"
     if not disk.is_file(listing):
         call.say("nothing is restored yet")
         return 1
-    if listed(host, f"{folder}/member").strip() != disk.text(listing):
-        call.say(f"{folder} has changed since it was restored")
+    if listed(host, f"{directory}/member").strip() != disk.text(listing):
+        call.say(f"{directory} has changed since it was restored")
         return 1
     disk.sync(snapshot)
     if not disk.is_file(snapshot) or disk.sha256(snapshot) != sha256:
@@ -105,7 +105,7 @@ async def aside(world: World, host: SimHost, call: Call) -> int:
 
 
 async def place(world: World, host: SimHost, call: Call) -> int:
-    folder, member = call["staged"], call["member"]
+    directory, member = call["staged"], call["member"]
     disk = host.disk
     if disk.text(f"{call.state}/hold") != call.run:
         call.say("refused: this host is not held")
@@ -113,12 +113,12 @@ async def place(world: World, host: SimHost, call: Call) -> int:
     if not disk.is_file(f"{call.folder}/kept"):
         call.say("refused: the old data was not set aside")
         return REFUSED
-    if disk.is_folder(f"{folder}/member"):
+    if disk.is_folder(f"{directory}/member"):
         if disk.is_folder(member):
             call.say(f"refused: {member} is there")
             return REFUSED
         with host.at_work(call.step):
-            disk.move(f"{folder}/member", member)
+            disk.move(f"{directory}/member", member)
             await call.work()
     return 0
 
@@ -135,7 +135,7 @@ async def placed(world: World, host: SimHost, call: Call) -> int:
     return 1
 
 
-def _ours(host: SimHost, state: str, undone: str, member: str) -> bool:
+def _is_restored_by_run(host: SimHost, state: str, undone: str, member: str) -> bool:
     database = f"{member}/snap/db"
     if not host.disk.is_file(database):
         return False
@@ -145,15 +145,15 @@ def _ours(host: SimHost, state: str, undone: str, member: str) -> bool:
 
 
 async def unplace(world: World, host: SimHost, call: Call) -> int:
-    member, kept, undone, folder = (call[name] for name in ("member", "kept", "undone", "staged"))
+    member, kept, undone, directory = (call[name] for name in ("member", "kept", "undone", "staged"))
     disk = host.disk
     if not disk.is_file(f"{call.state}/{undone}/kept") and not disk.is_folder(kept):
         return 0
     if refuses(host, call, undone):
         return REFUSED
     with host.at_work(call.step):
-        if disk.is_folder(member) and _ours(host, call.state, undone, member):
-            disk.move(member, f"{folder}/member")
+        if disk.is_folder(member) and _is_restored_by_run(host, call.state, undone, member):
+            disk.move(member, f"{directory}/member")
             await call.work()
         if disk.is_folder(kept):
             if disk.is_folder(member):
@@ -169,7 +169,7 @@ async def unplaced(world: World, host: SimHost, call: Call) -> int:
     if host.disk.is_folder(kept):
         call.say(f"the old data is in {kept}")
         return 1
-    if _ours(host, state, undone, member):
+    if _is_restored_by_run(host, state, undone, member):
         call.say(f"{member} is what run {undone} has restored")
         return 1
     return 0

@@ -1,7 +1,7 @@
-"""Deliberate mistakes in the product, and the stories that must show each of them.
+"""Mutations of the product, and the scenarios that must detect each of them.
 
-A mistake changes the product's own code or plan. If that code is a shell script, it changes the simulator's program
-of that name.
+A mutation changes the product's own code or plan. If that code is a shell script, the mutation changes the simulated
+version of the script.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from orchestrator.core.proof.judges import judge, read_shown
 from orchestrator.core.runs.progress import Before, judge_past
 from orchestrator.engine import coordinator, steps
 from orchestrator.engine import late as engine_late
-from orchestrator.engine import looks as engine_looks
+from orchestrator.engine import looks as engine_probes
 from orchestrator.engine.coordinator import Coordinator
 from orchestrator.engine.hooks import Hooks
 from orchestrator.engine.late import Late
@@ -51,84 +51,86 @@ Phases = dict[PhaseName, Phase]
 
 @dataclass(frozen=True, slots=True)
 class Mistake:
-    """One mistake. ``make`` patches it in; ``shows`` is a part of the violation that it must cause."""
+    """One mutation. ``apply`` patches it in; ``expected`` is a substring of the violation that it must cause."""
 
     make: Callable[[Patch], None]
-    stories: Stories
+    scenarios: Stories
     shows: str
 
 
-# --- stories ----------------------------------------------------------------------------------------------
+# --- scenarios --------------------------------------------------------------------------------------------
 
 
-def in_each(*whats: str, fault: Fault) -> Stories:
-    """Return one story per call for one of these steps, with the fault in that call."""
+def in_each(*step_names: str, fault: Fault) -> Stories:
+    """Return one scenario per call to any of these steps, with the fault injected in that call."""
 
-    def stories() -> Iterator[Story]:
+    def scenarios() -> Iterator[Story]:
         calls = tell(most_laptops=1).calls
         for number, call in enumerate(calls):
-            if call.what in whats:
+            if call.what in step_names:
                 yield tell({number: fault}, most_laptops=4)
 
-    return stories
+    return scenarios
 
 
 def once(vendor: Vendor | None = None) -> Stories:
-    """Return one story without faults: the vendor's behaviour alone shows the mistake."""
+    """Return one fault-free scenario, in which the vendor's behaviour alone exposes the mutation."""
     return lambda: (tell(vendor=vendor, most_laptops=2) for _ in range(1))
 
 
 def late_api_servers() -> Iterator[Story]:
-    """Let an API server come up at different moments of the two seconds in which the run makes sure that none does."""
+    """Start an API server at different moments of the two seconds in which the run checks that none starts."""
     yield from (tell(vendor=Vendor(idle=True, late_api_s=tenths / 10), most_laptops=1) for tenths in range(4, 20, 3))
 
 
 def with_pods_to_restart() -> Iterator[Story]:
-    """Restore a cluster whose policy ends every container on its workers."""
+    """Restore a cluster whose policy restarts every container on the workers."""
     yield tell(inventory=builders.inventory(3, 1, restart=Restart.PODS), most_laptops=2)
 
 
-def touched_in_the_pause() -> Iterator[Story]:
+def restore_db_changed_in_pause() -> Iterator[Story]:
     """Replace restore.db on one master during the pause for the persistent volumes."""
     paused = builders.inventory(3, 1, volumes=Volumes.PAUSE)
     yield tell(inventory=paused, in_the_pause=lambda world: world.masters[1].disk.write(ARMED, b"x"), most_laptops=1)
 
 
-def lost_with_the_hook() -> Iterator[Story]:
-    """Let the laptop die at the end of its hook, and lose the first master for good."""
+def master_lost_after_hook() -> Iterator[Story]:
+    """Crash the laptop at the end of its hook, and lose the first master permanently."""
     hooked = builders.inventory(3, 1, volumes=POLICIES[HookPlace.LAPTOP])
     calls = tell(inventory=hooked, most_laptops=1).calls
-    ran = next(number for number, call in enumerate(calls) if call.verb == "hook")
-    yield tell({ran: Fault(Fate.DONE)}, inventory=hooked, between=lambda it: it.lose("master-1"), most_laptops=4)
+    hook_call = next(number for number, call in enumerate(calls) if call.verb == "hook")
+    yield tell(
+        {hook_call: Fault(Fate.DONE)}, inventory=hooked, between=lambda world: world.lose("master-1"), most_laptops=4
+    )
 
 
-def slept_at_the_hook() -> Iterator[Story]:
-    """Let the laptop sleep while the masters record that its hook begins. The operator resumes from another laptop."""
+def laptop_sleeps_before_hook() -> Iterator[Story]:
+    """Suspend the laptop while the masters record the start of its hook. The operator resumes from another laptop."""
     hooked = builders.inventory(3, 1, volumes=POLICIES[HookPlace.LAPTOP])
     calls = tell(inventory=hooked, most_laptops=1).calls
-    ran = next(number for number, call in enumerate(calls) if call.verb == "hook")
-    begins = [number for number, call in enumerate(calls[:ran]) if call.what == f"volumes.hook{BEGUN}"]
-    yield from (sleep_through(number, hooked, at=2, for_s=400)[1] for number in begins)
+    hook_call = next(number for number, call in enumerate(calls) if call.verb == "hook")
+    start_calls = [number for number, call in enumerate(calls[:hook_call]) if call.what == f"volumes.hook{BEGUN}"]
+    yield from (sleep_through(number, hooked, at=2, for_s=400)[1] for number in start_calls)
 
 
-def rivals() -> Iterator[Story]:
+def concurrent_restores() -> Iterator[Story]:
     """Run restores from two laptops at the same time."""
     yield from (race(head_start_s)[1] for head_start_s in (0.1, 0.5, 2.0))
 
 
-def in_each_of_a_hook(place: HookPlace, what: str, fault: Fault) -> Stories:
-    """Return one story per call of that step, with the fault in it, for a restore whose hook runs at ``place``."""
+def fault_in_each_hook_call(place: HookPlace, step_name: str, fault: Fault) -> Stories:
+    """Return one scenario per call to the step, with the fault in that call, for a hook that runs at ``place``."""
 
-    def stories() -> Iterator[Story]:
+    def scenarios() -> Iterator[Story]:
         hooked = builders.inventory(3, 1, volumes=POLICIES[place])
         for number, call in enumerate(tell(inventory=hooked, most_laptops=1).calls):
-            if call.what == what and call.verb != "read":
+            if call.what == step_name and call.verb != "read":
                 yield tell({number: fault}, inventory=hooked, most_laptops=4)
 
-    return stories
+    return scenarios
 
 
-# --- mistakes in the coordinator --------------------------------------------------------------------------
+# --- mutations of the coordinator -------------------------------------------------------------------------
 
 
 def leave_failed_hosts_behind(patch: Patch) -> None:
@@ -142,8 +144,8 @@ def leave_failed_hosts_behind(patch: Patch) -> None:
     patch.setattr(Coordinator, "_barrier", barrier)
 
 
-def call_what_is_given_back_released(patch: Patch) -> None:
-    """Record a claim that is given back as released at the end. No check finds that the run's markers are missing."""
+def treat_returned_claim_as_released(patch: Patch) -> None:
+    """Record a returned claim as the run's final release, and disable the checks for missing markers."""
     patch.setattr(coordinator, "GIVE_BACK", "release.claim")
     patch.setattr(resumable, "refuse_forgetful", lambda *_: None)
     patch.setattr(coordinator, "forgotten", lambda *_: {})
@@ -153,7 +155,7 @@ def resume_from_the_first_phase(patch: Patch) -> None:
     patch.setattr(coordinator, "next_phase", lambda *_: 0)
 
 
-def believe_that_what_died_is_done(patch: Patch) -> None:
+def treat_dead_action_as_done(patch: Patch) -> None:
     def past(step: Step, records: Sequence[ActRecord]) -> Before:
         return Before.DONE if any(record.step == step.name for record in records) else Before.NEVER
 
@@ -164,18 +166,20 @@ def prove_by_health_alone(patch: Patch) -> None:
     def healthy(probe: Probe, outputs: list[Output], *, hashed: bool = True) -> Verdict:
         if probe.judge not in (Judge.MEMBER, Judge.AGREE):
             return judge(probe, outputs, hashed=hashed)
-        shown = [read_shown(output) for output in outputs]
-        well = all(it.hashkv_now if probe.judge is Judge.MEMBER else '"true"' in it.health for it in shown)
-        return Verdict(Answer.YES if well else Answer.NO)
+        members = [read_shown(output) for output in outputs]
+        all_healthy = all(
+            member.hashkv_now if probe.judge is Judge.MEMBER else '"true"' in member.health for member in members
+        )
+        return Verdict(Answer.YES if all_healthy else Answer.NO)
 
-    patch.setattr(engine_looks, "judge", healthy)
+    patch.setattr(engine_probes, "judge", healthy)
 
 
-# --- mistakes in the plan ---------------------------------------------------------------------------------
+# --- mutations of the plan --------------------------------------------------------------------------------
 
 
 def replanned(change: Callable[[Phases], None]) -> Callable[[Patch], None]:
-    """Make a mistake in the planner: ``change`` alters, removes or moves phases."""
+    """Return a mutation of the restore planner, in which ``change`` alters, removes or moves phases."""
 
     def make(patch: Patch) -> None:
         def planned(inventory: Inventory, run: str, *, manual: bool) -> Plan:
@@ -208,19 +212,19 @@ def lift_the_hold_before_the_commit(phases: Phases) -> None:
     phases[PhaseName.START] = without(start, "start.lift")
 
 
-def look_only_at_ones_own_restore_db(phases: Phases) -> None:
+def check_only_own_restore_db(phases: Phases) -> None:
     start = phases[PhaseName.START]
 
     def narrowed(step: Step) -> Step:
         if not step.requires:
             return step
-        own = tuple(look for look in step.requires.looks if look.host == step.host)
+        own = tuple(query for query in step.requires.looks if query.host == step.host)
         return step.model_copy(update={"requires": step.requires.model_copy(update={"looks": own})})
 
     phases[PhaseName.START] = start.model_copy(update={"steps": tuple(narrowed(step) for step in start.steps)})
 
 
-def look_at_what_is_stopped_only_once(phases: Phases) -> None:
+def check_stopped_processes_once(phases: Phases) -> None:
     commit = phases[PhaseName.COMMIT]
     assert commit.barrier
     barrier = commit.barrier.model_copy(update={"dwell_s": 0.0})
@@ -242,7 +246,7 @@ def leave_restore_db(phases: Phases) -> None:
     phases[PhaseName.START] = without(phases[PhaseName.START], "start.disarm").model_copy(update={"barrier": None})
 
 
-# --- mistakes on the hosts --------------------------------------------------------------------------------
+# --- mutations on the hosts -------------------------------------------------------------------------------
 
 
 def skip_the_fence(patch: Patch) -> None:
@@ -250,7 +254,7 @@ def skip_the_fence(patch: Patch) -> None:
 
 
 def skip_settle(patch: Patch) -> None:
-    """Settle without a wait and without a record of the new attempt."""
+    """Settle without waiting and without recording the new attempt."""
 
     async def settle(self: acts.Acts, run: str, attempt: str, wait_s: float) -> Settled:
         return Settled(self.records(run))
@@ -270,7 +274,7 @@ def take_no_lock(patch: Patch) -> None:
     patch.setattr(acts, "Lock", NoLock)
 
 
-def run_again_what_has_begun(patch: Patch) -> None:
+def rerun_started_actions(patch: Patch) -> None:
     patch.setattr(acts.Acts, "has_begun", lambda self, marker: False)
 
 
@@ -288,8 +292,8 @@ def hold_until_the_next_reboot(patch: Patch) -> None:
     patch.setitem(looks.LOOKS, "stop/is_held.sh", held)
 
 
-def believe_a_closed_port(patch: Patch) -> None:
-    """Check the port instead of the processes: a closed port counts as the end of the API server."""
+def trust_closed_port(patch: Patch) -> None:
+    """Check the port instead of the processes, so that a closed port counts as a stopped API server."""
 
     def ports(host: SimHost, call: Call) -> int:
         return 1 if host.api and host.api.port_is_open else 0
@@ -299,16 +303,16 @@ def believe_a_closed_port(patch: Patch) -> None:
             host.api.port_is_open = False
         return 0
 
-    patch.setattr(looks, "say_what_lives", ports)
+    patch.setattr(looks, "report_live_processes", ports)
     patch.setitem(programs.ACTS, "stop/processes.sh", close)
 
 
 def leave_etcd_to_docker(patch: Patch) -> None:
-    """Stop Docker, and end no etcd that outlives it."""
+    """Stop Docker, but do not kill an etcd that outlives it."""
     patch.setitem(programs.ACTS, "down/processes.sh", programs.true)
 
 
-def claim_what_is_claimed(patch: Patch) -> None:
+def steal_claim(patch: Patch) -> None:
     async def claim(world: World, host: SimHost, call: Call) -> int:
         host.disk.remove(f"{STATE}/claim")
         return await programs.claim(world, host, call)
@@ -321,23 +325,23 @@ def claim_what_is_claimed(patch: Patch) -> None:
 
 
 def settle_without_waiting(patch: Patch) -> None:
-    """Record the new attempt while an older act still runs. This is not a mistake; `test_can_fail` explains why."""
+    """Record the new attempt while an older action is still running. `test_mutations` shows that this is harmless."""
 
     async def settle(self: acts.Acts, run: str, attempt: str, wait_s: float) -> Settled:
         lock, self.lock = self.lock, Lock()
         try:
-            return await waiting(self, run, attempt, wait_s)
+            return await real_settle(self, run, attempt, wait_s)
         finally:
             self.lock = lock
 
-    waiting = acts.Acts.settle
+    real_settle = acts.Acts.settle
     patch.setattr(acts.Acts, "settle", settle)
 
 
-# --- mistakes about hooks ---------------------------------------------------------------------------------
+# --- mutations about hooks --------------------------------------------------------------------------------
 
 
-def believe_that_a_hook_cut_off_has_failed(patch: Patch) -> None:
+def treat_interrupted_hook_as_failed(patch: Patch) -> None:
     def judge(step: Step, records: Sequence[ActRecord]) -> Before:
         past = judge_past(step, records)
         return Before.FAILED if past is Before.DIED and isinstance(step.act, Hook | LocalHook) else past
@@ -345,50 +349,50 @@ def believe_that_a_hook_cut_off_has_failed(patch: Patch) -> None:
     patch.setattr(steps, "judge_past", judge)
 
 
-def tell_nobody_that_a_hook_begins(patch: Patch) -> None:
-    patch.setattr(Hooks, "_tell", only_the_end(Hooks._tell))
+def skip_hook_start_marker(patch: Patch) -> None:
+    patch.setattr(Hooks, "_tell", record_only_hook_end(Hooks._tell))
 
 
-def only_the_end(tell: Callable[..., Awaitable[Outcome]]) -> Callable[..., Awaitable[Outcome]]:
-    async def told(self: Hooks, step: Step, name: str, code: int) -> Outcome:
-        return Outcome(Ended.DONE, 0) if name.endswith(BEGUN) else await tell(self, step, name, code)
+def record_only_hook_end(real_record: Callable[..., Awaitable[Outcome]]) -> Callable[..., Awaitable[Outcome]]:
+    async def record(self: Hooks, step: Step, name: str, code: int) -> Outcome:
+        return Outcome(Ended.DONE, 0) if name.endswith(BEGUN) else await real_record(self, step, name, code)
 
-    return told
+    return record
 
 
-def tell_the_first_master_alone(patch: Patch) -> None:
-    async def told(self: Hooks, step: Step, name: str, code: int) -> Outcome:
+def record_hook_on_first_master_only(patch: Patch) -> None:
+    async def record(self: Hooks, step: Step, name: str, code: int) -> Outcome:
         command = Command(("true",) if code == 0 else ("sh", "-c", f"exit {code}"))
         return await self.remotes[step.host].act(name, self.attempt, command)
 
-    patch.setattr(Hooks, "_tell", told)
+    patch.setattr(Hooks, "_tell", record)
 
 
-def begin_hooks_without_a_look(patch: Patch) -> None:
-    async def ours(self: Hooks) -> Outcome:
+def start_hooks_without_claim_check(patch: Patch) -> None:
+    async def always_ours(self: Hooks) -> Outcome:
         return Outcome(Ended.DONE, 0)
 
-    patch.setattr(Hooks, "_is_ours", ours)
+    patch.setattr(Hooks, "_is_ours", always_ours)
 
 
-def leave_hooks_out(patch: Patch) -> None:
+def skip_hooks(patch: Patch) -> None:
     async def run(self: Hooks, step: Step, hook: LocalHook) -> Outcome:
         return await self.confirm(step)
 
     patch.setattr(Hooks, "run", run)
 
 
-# --- mistakes about masters that are lost for good --------------------------------------------------------
+# --- mutations about permanently lost masters -------------------------------------------------------------
 
 
 def use_the_old_cluster_id(patch: Patch) -> None:
-    """Restore with the token of the old cluster: from the same peer URLs it gives the same id."""
+    """Restore with the old cluster's token, which gives the old cluster id for the same peer URLs."""
 
-    def same(peers: Mapping[str, Iterable[str]], token: str) -> ClusterIds:
+    def with_old_cluster_id(peers: Mapping[str, Iterable[str]], token: str) -> ClusterIds:
         return replace(predict_ids(peers, token), cluster=CLUSTER_ID)
 
     for module in (plans_manual, sim_manual):
-        patch.setattr(module, "predict_ids", same)
+        patch.setattr(module, "predict_ids", with_old_cluster_id)
     patch.setattr(story, "make_plan", make_plan.__wrapped__)
 
 
@@ -402,171 +406,171 @@ def list_the_lost_members(patch: Patch) -> None:
     patch.setattr(story, "make_plan", make_plan.__wrapped__)
 
 
-def one_of_three_is_left() -> Iterator[Story]:
-    """Two masters are lost for good, and one of them starts on its old disk."""
+def two_of_three_masters_lost() -> Iterator[Story]:
+    """Lose two masters permanently, then start one of them on its old disk."""
     lost = ("master-2", "master-3")
     yield tell(vendor=Vendor(idle=True), lost=lost, returns_s=30.0, most_laptops=2)
 
 
-# --- mistakes about what hosts say ------------------------------------------------------------------------
+# --- mutations about the hosts' reports -------------------------------------------------------------------
 
 
-def believe_the_plan_with_most_left_out(patch: Patch) -> None:
-    """Resume whatever plan leaves most masters out, and compare it with nothing of ours."""
+def trust_plan_with_most_left_out(patch: Patch) -> None:
+    """Resume whichever plan leaves out the most masters, without comparing it to the laptop's own data."""
 
-    def most(told: dict[str, Plan | None], without: Sequence[str]) -> Plan:
-        return max((plan for plan in told.values() if plan), key=lambda plan: len(plan.inventory.left_out))
+    def smallest_plan(plans: dict[str, Plan | None], without: Sequence[str]) -> Plan:
+        return max((plan for plan in plans.values() if plan), key=lambda plan: len(plan.inventory.left_out))
 
-    patch.setattr(history, "agreed_plan", most)
+    patch.setattr(history, "agreed_plan", smallest_plan)
     patch.setattr(history, "refuse_foreign", lambda cluster, plan: None)
     patch.setattr(resumable, "foreign_parts", lambda *_: ())
 
 
-def believe_one_heartbeat(patch: Patch) -> None:
+def trust_one_heartbeat(patch: Patch) -> None:
     for module in (history, takeover):
         patch.setattr(module, "heard", lambda claims: next((claim for claim in claims if claim.is_held), None))
 
 
-def lied_to(name: str, lie: Lie) -> Stories:
-    """Return stories in which the laptop dies, and then that host lies about the run."""
+def lied_to(name: str, forgery: Lie) -> Stories:
+    """Return scenarios in which the laptop crashes and the named host then forges its run state."""
     hooked = builders.inventory(3, 1, volumes=POLICIES[HookPlace.LAPTOP])
     return lambda: (
-        tell({number: Fault(Fate.DONE)}, inventory=hooked, between=by(name, lie), most_laptops=2)
+        tell({number: Fault(Fate.DONE)}, inventory=hooked, between=by(name, forgery), most_laptops=2)
         for number in (40, 80, 120, 160)
     )
 
 
-# --- mistakes about late masters --------------------------------------------------------------------------
+# --- mutations about late masters-------------------------------------------------------------------------
 
 
-def go_on_without_a_master_in_any_phase(patch: Patch) -> None:
-    """Leave a silent master behind, although its old API server may live and uses all members."""
+def allow_late_master_in_any_phase(patch: Patch) -> None:
+    """Continue without an unreachable master, although its old API server may be alive and uses all members."""
     patch.setattr(Late, "_applies", lambda late, phase: True)
 
 
-def go_on_without_a_master_that_is_not_held(patch: Patch) -> None:
+def allow_late_master_without_hold(patch: Patch) -> None:
     patch.setattr(engine_late, "can_wait", lambda step: True)
 
 
-def start_a_late_master_without_the_phases_that_it_has_missed(patch: Patch) -> None:
+def skip_missed_phases(patch: Patch) -> None:
     patch.setattr(coordinator, "missed_phases", lambda plan, records: ())
 
 
-def call_a_run_complete_without_its_late_master(patch: Patch) -> None:
+def complete_without_late_master(patch: Patch) -> None:
     patch.setattr(Late, "refuse_end", lambda late: None)
 
 
-def late_at(what: str, masters: int = 3) -> Stories:
-    """Return the story of a manual restore in which the first master vanishes at that step."""
+def late_at(step_name: str, masters: int = 3) -> Stories:
+    """Return the scenario of a manual restore in which the first master becomes unreachable at the given step."""
     inventory = with_late_master(builders.inventory(masters, 1))
 
-    def stories() -> Iterator[Story]:
+    def scenarios() -> Iterator[Story]:
         calls = tell(vendor=Vendor(idle=True), inventory=inventory).calls
-        number = next(number for number, call in enumerate(calls) if call.what == what)
+        number = next(number for number, call in enumerate(calls) if call.what == step_name)
         yield tell({number: Fault(Fate.VANISHES, for_s=60)}, vendor=Vendor(idle=True), inventory=inventory)
 
-    return stories
+    return scenarios
 
 
-# --- all of them ------------------------------------------------------------------------------------------
+# --- all mutations ----------------------------------------------------------------------------------------
 
 KEEP, COMMIT, STOP = "keep.copy", "commit.schedule", "stop.unit.kublr"
 DONE, DIED, REBOOTS = Fault(Fate.DONE), Fault(Fate.DIED, at=2), Fault(Fate.REBOOTS, after_s=0.4)
 
-UNKNOWN = "and nobody knows what it has done"
-NOT_ALL = "is free to start, not every master being committed"
+UNKNOWN_HOOK_RESULT = "although its last result is unknown"
+NOT_ALL = "is free to start before all masters are committed"
 
 MISTAKES = {
-    "a master is late in any phase": Mistake(
-        go_on_without_a_master_in_any_phase, late_at(STOP, SHARING), "serves its old cache"
+    "a master may be late in any phase": Mistake(
+        allow_late_master_in_any_phase, late_at(STOP, SHARING), "serves a stale cache"
     ),
-    "a late master is not held": Mistake(go_on_without_a_master_that_is_not_held, late_at("stop.hold"), NOT_ALL),
-    "a late master skips what it has missed": Mistake(
-        start_a_late_master_without_the_phases_that_it_has_missed, late_at(STOP), "it never ends"
-    ),
-    "a late master is forgotten": Mistake(
-        call_a_run_complete_without_its_late_master, late_at("start.lift"), "is left behind"
-    ),
+    "a late master is not held": Mistake(allow_late_master_without_hold, late_at("stop.hold"), NOT_ALL),
+    "a late master skips its missed phases": Mistake(skip_missed_phases, late_at(STOP), "the run never finishes"),
+    "a late master is forgotten": Mistake(complete_without_late_master, late_at("start.lift"), "is left behind"),
     "a failed host is left behind": Mistake(
         leave_failed_hosts_behind,
         in_each(COMMIT, fault=Fault(Fate.VANISHES)),
         NOT_ALL,
     ),
-    "what is given back is called released": Mistake(
-        call_what_is_given_back_released, in_each("claim.take", fault=REBOOTS), "is not restored"
+    "a returned claim counts as released": Mistake(
+        treat_returned_claim_as_released, in_each("claim.take", fault=REBOOTS), "is not restored"
     ),
     "a run is resumed from its first phase": Mistake(
-        resume_from_the_first_phase, in_each("api.proven", fault=DONE), "never ends"
+        resume_from_the_first_phase, in_each("api.proven", fault=DONE), "never finishes"
     ),
-    "what died is believed to be done": Mistake(
-        believe_that_what_died_is_done, in_each(KEEP, fault=DIED), "never ends: keep: "
+    "an action that died counts as done": Mistake(
+        treat_dead_action_as_done, in_each(KEEP, fault=DIED), "never finishes: keep: "
     ),
-    "the proof is health alone": Mistake(prove_by_health_alone, once(Vendor(ignores_restore=True)), "is not restored"),
+    "the proof checks only health": Mistake(
+        prove_by_health_alone, once(Vendor(ignores_restore=True)), "is not restored"
+    ),
     "each master starts as it is committed": Mistake(
         replanned(start_each_as_it_is_committed), in_each(COMMIT, fault=Fault(Fate.HANGS, for_s=30)), NOT_ALL
     ),
     "the hold is lifted before the commit": Mistake(replanned(lift_the_hold_before_the_commit), once(), NOT_ALL),
-    "each master looks only at its own restore.db": Mistake(
-        replanned(look_only_at_ones_own_restore_db), touched_in_the_pause, NOT_ALL
+    "each master checks only its own restore.db": Mistake(
+        replanned(check_only_own_restore_db), restore_db_changed_in_pause, NOT_ALL
     ),
-    "what is stopped is not watched for a while": Mistake(
-        replanned(look_at_what_is_stopped_only_once), late_api_servers, "serves its old cache"
+    "stopped processes are checked only once": Mistake(
+        replanned(check_stopped_processes_once), late_api_servers, "serves a stale cache"
     ),
-    "the old data is not kept": Mistake(replanned(keep_nothing), once(), "the old data is nowhere to be found whole"),
-    "kubelets alone are restarted": Mistake(restart_kubelets_alone, with_pods_to_restart, "keep old watches"),
+    "the old data is not kept": Mistake(replanned(keep_nothing), once(), "no complete copy of the old data exists"),
+    "only kubelets are restarted": Mistake(restart_kubelets_alone, with_pods_to_restart, "keep stale watches"),
     "restore.db is left": Mistake(
         replanned(leave_restore_db), once(Vendor(leaves_restore_db=True)), "loses acknowledged writes"
     ),
-    "acts pass the fence": Mistake(
+    "actions ignore fencing": Mistake(
         skip_the_fence, in_each("stop.hold", STOP, fault=Fault(Fate.AFTER_SETTLE, after_s=30)), "is left"
     ),
-    "settle is skipped": Mistake(skip_settle, once(), "never ends"),
-    "acts take no lock": Mistake(take_no_lock, in_each(COMMIT, fault=Fault(Fate.LATE, at=2)), "still armed"),
-    "an act runs as often as it is asked for": Mistake(
-        run_again_what_has_begun, in_each(KEEP, fault=Fault(Fate.HANGS, for_s=90)), "an act runs twice"
+    "settle is skipped": Mistake(skip_settle, once(), "never finishes"),
+    "actions take no lock": Mistake(take_no_lock, in_each(COMMIT, fault=Fault(Fate.LATE, at=2)), "still armed"),
+    "an action runs on every request": Mistake(
+        rerun_started_actions, in_each(KEEP, fault=Fault(Fate.HANGS, for_s=90)), "an action runs twice"
     ),
     "the hold does not outlive a reboot": Mistake(
         hold_until_the_next_reboot,
         in_each("keep/is_set_aside.sh", fault=Fault(Fate.REBOOTS)),
-        "the old data comes up again",
+        "etcd starts on the old data",
     ),
-    "a closed port is believed": Mistake(believe_a_closed_port, once(), "serves its old cache"),
-    "etcd is left to Docker": Mistake(leave_etcd_to_docker, once(Vendor(live_restore=True)), "never ends: down:"),
-    "a hook on a master that was cut off is believed to have failed": Mistake(
-        believe_that_a_hook_cut_off_has_failed,
-        in_each_of_a_hook(HookPlace.MASTERS, "volumes.hook", DIED),
-        UNKNOWN,
+    "a closed port counts as a stopped process": Mistake(trust_closed_port, once(), "serves a stale cache"),
+    "stopping etcd is left to Docker": Mistake(
+        leave_etcd_to_docker, once(Vendor(live_restore=True)), "never finishes: down:"
     ),
-    "a hook on a laptop that died is believed to have failed": Mistake(
-        believe_that_a_hook_cut_off_has_failed,
-        in_each_of_a_hook(HookPlace.LAPTOP, "volumes.hook", DIED),
-        UNKNOWN,
+    "an interrupted hook on a master counts as failed": Mistake(
+        treat_interrupted_hook_as_failed,
+        fault_in_each_hook_call(HookPlace.MASTERS, "volumes.hook", DIED),
+        UNKNOWN_HOOK_RESULT,
     ),
-    "nobody is told that a hook begins": Mistake(
-        tell_nobody_that_a_hook_begins, in_each_of_a_hook(HookPlace.LAPTOP, "volumes.hook", DIED), UNKNOWN
+    "a hook on a crashed laptop counts as failed": Mistake(
+        treat_interrupted_hook_as_failed,
+        fault_in_each_hook_call(HookPlace.LAPTOP, "volumes.hook", DIED),
+        UNKNOWN_HOOK_RESULT,
     ),
-    "the first master alone is told of a hook": Mistake(
-        tell_the_first_master_alone, lost_with_the_hook, "runs again on laptop"
+    "the start of a hook is not recorded": Mistake(
+        skip_hook_start_marker, fault_in_each_hook_call(HookPlace.LAPTOP, "volumes.hook", DIED), UNKNOWN_HOOK_RESULT
     ),
-    "a hook begins on a laptop that has slept": Mistake(
-        begin_hooks_without_a_look, slept_at_the_hook, "though the operator has said that it is done"
+    "only the first master records a hook": Mistake(
+        record_hook_on_first_master_only, master_lost_after_hook, "runs again on laptop"
     ),
-    "a hook is left out": Mistake(
-        leave_hooks_out,
-        in_each_of_a_hook(HookPlace.LAPTOP, "volumes.hook", DONE),
-        "the hook has not done its work",
+    "a hook starts on a laptop that has slept": Mistake(
+        start_hooks_without_claim_check, laptop_sleeps_before_hook, "although the operator has confirmed it as done"
     ),
-    "the plan that leaves most masters out is believed": Mistake(
-        believe_the_plan_with_most_left_out,
+    "a hook is skipped": Mistake(
+        skip_hooks,
+        fault_in_each_hook_call(HookPlace.LAPTOP, "volumes.hook", DONE),
+        "before the hook has succeeded",
+    ),
+    "the plan that leaves out the most masters is trusted": Mistake(
+        trust_plan_with_most_left_out,
         lied_to("master-2", tells_another_plan),
-        "it runs a program that nobody has declared: /tmp/evil",
+        "an undeclared hook runs: /tmp/evil",
     ),
-    "one master's heartbeat is believed": Mistake(
-        believe_one_heartbeat, lied_to("master-2", beats_for_ever), "never ends: master-2: run"
+    "one master's heartbeat is trusted": Mistake(
+        trust_one_heartbeat, lied_to("master-2", beats_for_ever), "never finishes: master-2: run"
     ),
     "the restored cluster has the old one's id": Mistake(
-        use_the_old_cluster_id, one_of_three_is_left, "members of different histories are one cluster"
+        use_the_old_cluster_id, two_of_three_masters_lost, "members with different histories form one cluster"
     ),
-    "lost members stay in the list": Mistake(list_the_lost_members, one_of_three_is_left, "never ends: start"),
-    "a claim is taken from another": Mistake(claim_what_is_claimed, rivals, "two runs are at work"),
+    "lost members stay in the list": Mistake(list_the_lost_members, two_of_three_masters_lost, "never finishes: start"),
+    "another run's claim is stolen": Mistake(steal_claim, concurrent_restores, "two runs are active at once"),
 }

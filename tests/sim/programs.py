@@ -1,7 +1,7 @@
-"""The programs of a simulated host. Each does what the script or tool of its name does.
+"""The scripts and tools of a simulated host. Each mirrors the real script or tool that it is registered for.
 
-If a program is not here, the product may not use it: the simulator raises an error. An effect that takes time has a
-pause, in which the program can die.
+The product may use only registered commands; the simulator raises an error for any other. An effect that takes time
+has a pause, in which the process can die.
 """
 
 from __future__ import annotations
@@ -31,29 +31,29 @@ def now_s() -> float:
 
 
 async def claim(world: World, host: SimHost, call: Call) -> int:
-    disk, theirs, mine = host.disk, f"{call.state}/claim", f"{call.folder}/claim"
+    disk, host_claim, run_claim = host.disk, f"{call.state}/claim", f"{call.folder}/claim"
     undone = call["undone"]
-    is_ours = disk.is_file(theirs)
-    if is_ours and not any(f'"run":"{run}"' in disk.text(theirs) for run in (call.run, undone or call.run)):
-        call.say(disk.text(theirs))
+    is_claimed = disk.is_file(host_claim)
+    if is_claimed and not any(f'"run":"{run}"' in disk.text(host_claim) for run in (call.run, undone or call.run)):
+        call.say(disk.text(host_claim))
         return ANOTHERS
     if undone and disk.is_folder(f"{call.state}/{undone}"):
         await _fence(host, call, undone)
     sha256 = disk.sha256(f"{call.folder}/plan.json")
     disk.write(
-        f"{mine}.part",
+        f"{run_claim}.part",
         f'{{"format":1,"run":"{call.run}","attempt":"{call.attempt}","laptop":"{call["laptop"]}",'
         f'"plan_sha256":"{sha256}","taken_at_utc":"2026-11-22T03:10:09Z"}}\n',
         synced=False,
     )
-    disk.sync(f"{mine}.part")
+    disk.sync(f"{run_claim}.part")
     await call.work()
-    if is_ours:
-        disk.move(f"{mine}.part", theirs)
+    if is_claimed:
+        disk.move(f"{run_claim}.part", host_claim)
     else:
-        disk.move(f"{mine}.part", mine)
+        disk.move(f"{run_claim}.part", run_claim)
         await call.work()
-        if not disk.link(mine, theirs):
+        if not disk.link(run_claim, host_claim):
             return ANOTHERS
     await call.work()
     disk.write(f"{call.state}/alive", "")
@@ -68,12 +68,12 @@ async def end_heartbeat(world: World, host: SimHost, call: Call) -> int:
 
 
 async def _fence(host: SimHost, call: Call, undone: str) -> None:
-    """Fence the run that is undone: it can change nothing on this host, and no laptop can resume it."""
-    folder = f"{call.state}/{undone}"
-    newest = host.disk.text(f"{folder}/attempt").partition("-")[0]
-    host.acts.put(f"{folder}/undone", f"{call.run}\n")
+    """Fence the undone run, so that it can change nothing on this host and no laptop can resume it."""
+    directory = f"{call.state}/{undone}"
+    newest = host.disk.text(f"{directory}/attempt").partition("-")[0]
+    host.acts.put(f"{directory}/undone", f"{call.run}\n")
     await call.work()
-    host.acts.put(f"{folder}/attempt", f"{int(newest or 0) + 1}-undone\n")
+    host.acts.put(f"{directory}/attempt", f"{int(newest or 0) + 1}-undone\n")
     await call.work()
 
 
@@ -115,23 +115,23 @@ async def remove_hosts(world: World, host: SimHost, call: Call) -> int:
 
 async def _write_hosts(host: SimHost, call: Call, run: str, block: str) -> int:
     path = call["hosts"]
-    begin, end, folder = f"# orchestrator {run} begin", f"# orchestrator {run} end", f"{call.state}/{run}"
-    before = f"{folder}/hosts.before"
+    begin, end, directory = f"# orchestrator {run} begin", f"# orchestrator {run} end", f"{call.state}/{run}"
+    before = f"{directory}/hosts.before"
     if not host.disk.is_file(before):
         host.disk.write(before, host.disk.read(path))
     lines: list[str] = []
-    ours = False
+    in_block = False
     for line in host.disk.read(path).decode().splitlines():
-        ours = ours or line == begin
-        if not ours:
+        in_block = in_block or line == begin
+        if not in_block:
             lines.append(line)
-        ours = ours and line != end
+        in_block = in_block and line != end
     if block:
         lines += [begin, block, end]
     new = "".join(f"{line}\n" for line in lines)
     if not block and host.disk.text(before) == new.rstrip("\n"):
         new = host.disk.read(before).decode()
-    host.disk.write(f"{folder}/hosts.new", new)
+    host.disk.write(f"{directory}/hosts.new", new)
     host.disk.write(f"{path}.kr-{run}", new, synced=False)
     host.disk.sync(f"{path}.kr-{run}")
     await call.work()
@@ -199,12 +199,12 @@ async def start(world: World, host: SimHost, call: Call) -> int:
     assert program == "systemctl"
     call.args = tuple(args)
     code = await systemctl(world, host, call)
-    host.acts.spawn(_witness(host, int(call["revision"]), f"{call.folder}/witnessed"))
+    host.acts.spawn(_record_first_hash(host, int(call["revision"]), f"{call.folder}/witnessed"))
     return code
 
 
-async def _witness(host: SimHost, revision: int, path: str) -> None:
-    """Run on the host until the member shows its hash, then record the hash. A power cut ends it."""
+async def _record_first_hash(host: SimHost, revision: int, path: str) -> None:
+    """Wait on the host until the member reports its hash, then record the hash. A power cut kills this process."""
     for tries in range(WITNESS_TRIES):
         if host.disk.is_file(path):
             return
@@ -231,7 +231,7 @@ async def services(world: World, host: SimHost, call: Call) -> int:
 
 
 def refuses(host: SimHost, call: Call, undone: str = "") -> bool:
-    """Return True if a program may not change etcd's data. It checks this again under the lock: hold file, no etcd."""
+    """Return True if etcd's data may not be changed. Scripts recheck the hold file and etcd under the lock."""
     if host.disk.text(f"{call.state}/hold") not in (call.run, undone or call.run):
         call.say("refused: this host is not held")
         return True
@@ -271,8 +271,8 @@ async def keep(world: World, host: SimHost, call: Call) -> int:
     return 0
 
 
-def sums(host: SimHost, folder: str) -> list[str]:
-    return [f"{host.disk.sha256(path)}  .{path.removeprefix(folder)}" for path in host.disk.below(folder)]
+def sums(host: SimHost, directory: str) -> list[str]:
+    return [f"{host.disk.sha256(path)}  .{path.removeprefix(directory)}" for path in host.disk.below(directory)]
 
 
 async def schedule(world: World, host: SimHost, call: Call) -> int:
@@ -312,7 +312,7 @@ async def clear_alarms(world: World, host: SimHost, call: Call) -> int:
 
 
 async def end_api(world: World, host: SimHost, call: Call) -> int:
-    """End the API server. It closes its port at the first signal and hangs until the second."""
+    """Kill the API server, which closes its port at the first signal and hangs until the second."""
     if host.api:
         host.api.port_is_open = False
         await call.work()
@@ -321,7 +321,7 @@ async def end_api(world: World, host: SimHost, call: Call) -> int:
 
 
 async def end_etcd(world: World, host: SimHost, call: Call) -> int:
-    """End an etcd that Docker has left running."""
+    """Kill an etcd that Docker has left running."""
     if host.etcd:
         await call.work()
     host.end_etcd()
@@ -329,7 +329,7 @@ async def end_etcd(world: World, host: SimHost, call: Call) -> int:
 
 
 async def last(world: World, host: SimHost, call: Call) -> int:
-    """Do nothing: no member here hands over its role when it stops."""
+    """Do nothing: a simulated member does not transfer leadership when it stops."""
     return 0
 
 
@@ -382,7 +382,7 @@ async def sum_of(world: World, host: SimHost, call: Call) -> int:
 
 
 class UnknownProgramError(AssertionError):
-    """Raised if the simulator does not know a program. Then the product may not use it."""
+    """Raised for a command that the simulator does not know, and that the product therefore may not use."""
 
 
 ACTS: dict[str, Program] = {
@@ -412,6 +412,6 @@ ACTS: dict[str, Program] = {
     "true": true,
     "workers/restart.sh": services,
 }
-"""Programs that change a host, by their names."""
+"""The scripts and tools that change a host, by name."""
 
 TOOLS: dict[str, Program] = {"stat": stat, "observe/head.sh": sum_of, "test": test, "true": true}

@@ -1,4 +1,4 @@
-"""The programs that write a master's files and undo that, and the plan that uses them."""
+"""The simulated scripts of `put-back` and its undo, and the plan that uses them."""
 
 from __future__ import annotations
 
@@ -18,16 +18,16 @@ from tests.support import builders
 
 PATHS = ("/etc/kubernetes/admin.conf", "/etc/kubernetes/pki/ca.crt", "/etc/kubernetes/pki/ca.key")
 OLD = {PATHS[0]: "renewed since the backup"}
-"""What a master has at these paths before the run."""
+"""The files that a master has at these paths before the run."""
 
 
 def new_of(path: str) -> str:
-    """What the archive has for a path."""
+    """Return the archive's content for a path."""
     return f"{path} of the archive"
 
 
 def plan() -> Plan:
-    """The plan to write these files on two of three masters. The product's planner makes it."""
+    """Build the plan that writes these files on two of three masters, with the product's planner."""
     sent = FileFacts(size_bytes=len(SNAPSHOT_FILE), sha256=hashlib.sha256(SNAPSHOT_FILE).hexdigest())
     changes = dict.fromkeys(("master-1", "master-3"), Change(sent, PATHS, ("kublr.service",)))
     phases = PutBack(INVENTORY, changes, RUN, LAPTOP).phases()
@@ -45,13 +45,13 @@ def plan() -> Plan:
 
 
 async def unpack(world: World, host: SimHost, call: Call) -> int:
-    folder = call["folder"]
-    host.disk.remove(f"{folder}.part")
-    host.disk.remove(folder)
+    directory = call["folder"]
+    host.disk.remove(f"{directory}.part")
+    host.disk.remove(directory)
     for path in PATHS:
-        host.disk.write(f"{folder}.part{path}", new_of(path))
+        host.disk.write(f"{directory}.part{path}", new_of(path))
         await call.work()
-    host.disk.move(f"{folder}.part", folder)
+    host.disk.move(f"{directory}.part", directory)
     return 0
 
 
@@ -59,25 +59,25 @@ async def is_unpacked(world: World, host: SimHost, call: Call) -> int:
     return 0 if host.disk.is_folder(call["folder"]) else 1
 
 
-def _old_of(path: str, run: str) -> str:
-    folder, _, name = path.rpartition("/")
-    return f"{folder}/.kr-{run}.{name}"
+def _aside_path(path: str, run: str) -> str:
+    directory, _, name = path.rpartition("/")
+    return f"{directory}/.kr-{run}.{name}"
 
 
 async def write(world: World, host: SimHost, call: Call) -> int:
-    """Like the script, this writes down what it does before it does it."""
+    """Write the files. Like the real script, record each change before making it."""
     disk, placed = host.disk, f"{call.folder}/placed"
     for path in call.args:
-        new, old = f"{call['from']}{path}", _old_of(path, call.run)
+        new, old = f"{call['from']}{path}", _aside_path(path, call.run)
         if disk.is_file(path) and disk.read(path) == disk.read(new):
             continue
-        was = "aside" if disk.is_file(old) else "old" if disk.is_file(path) else "new"
-        if was != "aside":
-            disk.write(placed, f"{_lines(host, placed)}{was}\t{disk.sha256(new)}  -\t{path}\n")
+        previous_state = "aside" if disk.is_file(old) else "old" if disk.is_file(path) else "new"
+        if previous_state != "aside":
+            disk.write(placed, f"{_read_or_empty(host, placed)}{previous_state}\t{disk.sha256(new)}  -\t{path}\n")
             await call.work()
         disk.create(f"{old}.part", disk.read(new))
         await call.work()
-        if was == "old":
+        if previous_state == "old":
             disk.move(path, old)
             await call.work()
         disk.move(f"{old}.part", path)
@@ -85,7 +85,7 @@ async def write(world: World, host: SimHost, call: Call) -> int:
     return 0
 
 
-def _lines(host: SimHost, path: str) -> str:
+def _read_or_empty(host: SimHost, path: str) -> str:
     return host.disk.read(path).decode() if host.disk.is_file(path) else ""
 
 
@@ -96,19 +96,19 @@ async def is_in_place(world: World, host: SimHost, call: Call) -> int:
 
 async def put_old(world: World, host: SimHost, call: Call) -> int:
     disk, undone = host.disk, call["undone"]
-    for line in reversed(_lines(host, f"{call.state}/{undone}/placed").splitlines()):
-        was, content, path = line.split("\t")
-        old = _old_of(path, undone)
+    for line in reversed(_read_or_empty(host, f"{call.state}/{undone}/placed").splitlines()):
+        previous_state, content, path = line.split("\t")
+        old = _aside_path(path, undone)
         disk.remove(f"{old}.part")
-        if was == "old" and not disk.is_file(old):
+        if previous_state == "old" and not disk.is_file(old):
             continue
         if disk.is_file(path):
             if f"{disk.sha256(path)}  -" == content:
                 disk.remove(path)
             else:
-                disk.move(path, _old_of(path, call.run))
+                disk.move(path, _aside_path(path, call.run))
             await call.work()
-        if was == "old":
+        if previous_state == "old":
             disk.move(old, path)
             await call.work()
     return 0
@@ -116,8 +116,8 @@ async def put_old(world: World, host: SimHost, call: Call) -> int:
 
 async def is_old(world: World, host: SimHost, call: Call) -> int:
     undone = call["undone"]
-    paths = [line.split("\t")[2] for line in _lines(host, f"{call['state']}/{undone}/placed").splitlines()]
-    return 1 if any(host.disk.is_file(_old_of(path, undone)) for path in paths) else 0
+    paths = [line.split("\t")[2] for line in _read_or_empty(host, f"{call['state']}/{undone}/placed").splitlines()]
+    return 1 if any(host.disk.is_file(_aside_path(path, undone)) for path in paths) else 0
 
 
 async def is_finished(world: World, host: SimHost, call: Call) -> int:

@@ -1,4 +1,4 @@
-"""The connection of one laptop to a host: ``ports.Remote`` over a simulated host, with faults on the way."""
+"""One laptop's connection to a simulated host: ``ports.Remote`` with fault injection."""
 
 from __future__ import annotations
 
@@ -24,16 +24,16 @@ from tests.sim.world import World
 PATIENCE_S, HEARTBEAT_S, LATENCY_S = 30.0, 15.0, 0.05
 JOIN_S, GRACE_S = 20.0, 60.0
 SLOW_S = 100.0
-"""Seconds, longer than the silence before a takeover: a late act still runs when the next laptop settles."""
+"""Longer than the heartbeat timeout before a takeover, so a late action still runs when the next laptop settles."""
 
 
 class SimRemote:
-    """Implement ``ports.Remote``. ``line`` belongs to the laptop: it counts the calls and injects the faults."""
+    """Implement ``ports.Remote``. The laptop's link counts the calls and injects the faults."""
 
-    def __init__(self, world: World, host: SimHost, line: Line) -> None:
+    def __init__(self, world: World, host: SimHost, link: Line) -> None:
         self._world = world
         self._host = host
-        self._line = line
+        self._link = link
         self._run = ""
         self._heartbeat: asyncio.Task[None] | None = None
 
@@ -41,24 +41,24 @@ class SimRemote:
     def name(self) -> str:
         return self._host.name
 
-    # --- the five verbs ---------------------------------------------------------------------------------
+    # --- the five operations ----------------------------------------------------------------------------
 
     async def look(self, command: Command) -> Output:
-        self._line.sends(self.name)
-        return await self._look(command)
+        self._link.sends(self.name)
+        return await self._probe(command)
 
-    async def _look(self, command: Command) -> Output:
-        if _ends_laptop(await self._next("look", command.argv[0])):
-            await self._line.crash()
-        program = _known(command, LOOKS, UNDO_LOOKS, MANUAL_LOOKS, PUT_BACK_LOOKS)
-        self._world.witness.ran(command.words, self._line.shows(command))
-        if not await self._answers():
+    async def _probe(self, command: Command) -> Output:
+        if _crashes_laptop(await self._start_call("look", command.argv[0])):
+            await self._link.crash()
+        handler = _find_handler(command, LOOKS, UNDO_LOOKS, MANUAL_LOOKS, PUT_BACK_LOOKS)
+        self._world.witness.ran(command.words, self._link.shows(command))
+        if not await self._wait_until_reachable():
             return Output(None, failure=Failure.UNREACHABLE, detail=f"{self.name} does not answer")
         await asyncio.sleep(LATENCY_S)
         call = Call(command.argv[1:], values=command.values)
-        code = await program(self._world, self._host, call)
-        answer = Output(code, "".join(f"{line}\n" for line in call.said).encode())
-        return await self._world.liar.look(self.name, command, answer) if self._world.liar else answer
+        code = await handler(self._world, self._host, call)
+        output = Output(code, "".join(f"{line}\n" for line in call.said).encode())
+        return await self._world.byzantine.look(self.name, command, output) if self._world.byzantine else output
 
     async def act(self, step: str, attempt: str, command: Command) -> Outcome:
         return (await self.acts(attempt, ((step, command),)))[0]
@@ -66,171 +66,180 @@ class SimRemote:
     async def acts(
         self, attempt: str, acts: Sequence[tuple[str, Command]], look: Command | None = None
     ) -> tuple[Outcome, ...]:
-        """Each act and the look count as a call, so that each can have a fault. The laptop that dies at an act has
-        handed over all."""
-        faults = [await self._next("act", step) for step, _ in acts]
-        self._line.sends(self.name)
-        handed = []
+        """Run a batch of actions and an optional probe.
+
+        Each action and the probe count as separate calls, so that each can have a fault. A laptop that crashes at any
+        of the actions has already submitted the whole batch.
+        """
+        faults = [await self._start_call("act", step) for step, _ in acts]
+        self._link.sends(self.name)
+        batch = []
         for (step, command), fault in zip(acts, faults, strict=True):
-            self._world.witness.ran(command.words, self._line.shows(command))
-            program = partial(_known(command, ACTS, UNDO_ACTS, MANUAL_ACTS, PUT_BACK_ACTS), self._world, self._host)
-            misfortune = _misfortune(fault) if fault else FORTUNE
-            handed.append(Handed(self._place(attempt, step, command), command, program, misfortune))
-        if fatal := next((fault for fault in faults if fault and fault.fate.ends_laptop), None):
-            if fatal.fate is not Fate.LOST and self._host.answers:
-                self._host.acts.start(handed)
-            await self._line.crash()
-        if not await self._answers():
+            self._world.witness.ran(command.words, self._link.shows(command))
+            handler = partial(
+                _find_handler(command, ACTS, UNDO_ACTS, MANUAL_ACTS, PUT_BACK_ACTS), self._world, self._host
+            )
+            action_fault = _action_fault(fault) if fault else FORTUNE
+            batch.append(Handed(self._make_call(attempt, step, command), command, handler, action_fault))
+        if fatal := next((fault for fault in faults if fault and fault.kind.ends_laptop), None):
+            if fatal.kind is not Fate.LOST and self._host.answers:
+                self._host.acts.start(batch)
+            await self._link.crash()
+        if not await self._wait_until_reachable():
             return (Outcome(Ended.LOST, detail=f"{self.name} does not answer"),)
         await asyncio.sleep(LATENCY_S)
-        if self._world.liar and (lies := await self._world.liar.acts(self.name, [command for _, command in acts])):
-            return lies
-        outcomes = await self._start_and_join(handed)
+        if self._world.byzantine and (
+            forged := await self._world.byzantine.acts(self.name, [command for _, command in acts])
+        ):
+            return forged
+        outcomes = await self._start_and_join(batch)
         if look and len(outcomes) == len(acts) and outcomes[-1].ended is Ended.DONE:
-            seen = await self._look(look)
-            if seen.failure:
-                outcomes = await self._start_and_join(handed)
+            output = await self._probe(look)
+            if output.failure:
+                outcomes = await self._start_and_join(batch)
             else:
-                outcomes = (*outcomes[:-1], replace(outcomes[-1], seen=seen))
+                outcomes = (*outcomes[:-1], replace(outcomes[-1], seen=output))
         self._world.witness.look()
         for fault in faults:
-            await self._line.hears("act", fault)
+            await self._link.hears("act", fault)
         return outcomes
 
-    async def _start_and_join(self, handed: Sequence[Handed]) -> tuple[Outcome, ...]:
-        """Start the acts and wait for their ends. Start them again while one has no outcome: that is harmless."""
-        give_up_s = now_s() + sum(it.command.timeout_s for it in handed) + GRACE_S
-        while now_s() < give_up_s:
-            if not await self._answers():
+    async def _start_and_join(self, batch: Sequence[Handed]) -> tuple[Outcome, ...]:
+        """Start the actions and wait for them. Resubmit them while an outcome is missing, which is harmless."""
+        deadline_s = now_s() + sum(action.command.timeout_s for action in batch) + GRACE_S
+        while now_s() < deadline_s:
+            if not await self._wait_until_reachable():
                 return (Outcome(Ended.LOST, detail=f"{self.name} does not answer"),)
-            self._host.acts.start(handed)
+            self._host.acts.start(batch)
             outcomes: list[Outcome] = []
-            while outcome := await self._host.acts.join(handed[len(outcomes)].place, JOIN_S):
+            while outcome := await self._host.acts.join(batch[len(outcomes)].call, JOIN_S):
                 outcomes.append(outcome)
-                if outcome.ended is not Ended.DONE or len(outcomes) == len(handed):
+                if outcome.ended is not Ended.DONE or len(outcomes) == len(batch):
                     return tuple(outcomes)
-        detail = f"{handed[0].place.step} did not end within {GRACE_S:g} s after its time limit"
+        detail = f"{batch[0].call.step} did not end within {GRACE_S:g} s after its time limit"
         return (Outcome(Ended.LOST, detail=detail),)
 
     async def push(
         self, source: Source, path: str, sha256: str, attempt: str, progress: Progress | None = None
     ) -> Outcome:
-        fault = await self._next("push", path.rpartition("/")[2])
-        fault = fault if _ends_laptop(fault) else None
-        if fault and fault.fate is Fate.LOST:
-            await self._line.crash()
-        place = self._place(attempt, "", Command(()))
-        if not await self._answers():
+        fault = await self._start_call("push", path.rpartition("/")[2])
+        fault = fault if _crashes_laptop(fault) else None
+        if fault and fault.kind is Fate.LOST:
+            await self._link.crash()
+        call = self._make_call(attempt, "", Command(()))
+        if not await self._wait_until_reachable():
             return Outcome(Ended.LOST, detail=f"{self.name} does not answer")
         try:
             content = b"".join([chunk async for chunk in source.chunks(0)])
         except HostError as error:
             return Outcome(Ended.FAILED, detail=str(error))
-        if self._host.acts.is_fenced(place):
+        if self._host.acts.is_fenced(call):
             return Outcome(Ended.FENCED, detail=f"attempt {self._host.acts.newest(self._run)} has taken over this host")
         sha256 = sha256 or hashlib.sha256(content).hexdigest()
         if self._host.disk.is_file(path) and self._host.disk.sha256(path) == sha256:
             if fault:
-                await self._line.crash()
+                await self._link.crash()
             return Outcome(Ended.DONE, 0)
-        return await self._send(place, path, content, sha256, fault)
+        return await self._send(call, path, content, sha256, fault)
 
-    async def _send(self, place: Call, path: str, content: bytes, sha256: str, fault: Fault | None) -> Outcome:
-        disk, part = self._host.disk, f"{path}.part.{place.attempt}.1"
-        for older in [it for it in disk.below(path.rpartition("/")[0]) if it.startswith(f"{path}.part.")]:
+    async def _send(self, call: Call, path: str, content: bytes, sha256: str, fault: Fault | None) -> Outcome:
+        disk, part = self._host.disk, f"{path}.part.{call.attempt}.1"
+        for older in [
+            candidate for candidate in disk.below(path.rpartition("/")[0]) if candidate.startswith(f"{path}.part.")
+        ]:
             disk.move(older, part)
         disk.write(part, content[: len(content) // 2])
-        if fault and fault.fate is Fate.DIED:
-            await self._line.crash()
+        if fault and fault.kind is Fate.DIED:
+            await self._link.crash()
         await asyncio.sleep(LATENCY_S)
         disk.write(part, content, synced=False)
-        acts, misfortune = self._host.acts, _misfortune(fault) if fault else FORTUNE
-        finishing = acts.spawn(acts.finish(place, path, sha256, misfortune))
+        acts, action_fault = self._host.acts, _action_fault(fault) if fault else FORTUNE
+        finishing = acts.spawn(acts.finish(call, path, sha256, action_fault))
         if fault:
-            await self._line.crash()
+            await self._link.crash()
         await asyncio.wait({finishing})
-        while finishing.cancelled() and await self._answers():
-            finishing = acts.spawn(acts.finish(place, path, sha256))
+        while finishing.cancelled() and await self._wait_until_reachable():
+            finishing = acts.spawn(acts.finish(call, path, sha256))
             await asyncio.wait({finishing})
         return Outcome(Ended.LOST, detail=f"{self.name} has gone") if finishing.cancelled() else finishing.result()
 
     async def read(self, path: str, most_bytes: int = ANSWER_BYTES_MAX) -> AsyncIterator[bytes]:
-        if _ends_laptop(await self._next("read", path.rpartition("/")[2])):
-            await self._line.crash()
-        if not await self._answers() or not self._host.disk.is_file(path):
+        if _crashes_laptop(await self._start_call("read", path.rpartition("/")[2])):
+            await self._link.crash()
+        if not await self._wait_until_reachable() or not self._host.disk.is_file(path):
             raise HostError(f"{self.name}: cannot read {path}")
         content = self._host.disk.read(path)
-        yield self._world.liar.read(self.name, content) if self._world.liar else content
+        yield self._world.byzantine.read(self.name, content) if self._world.byzantine else content
 
     async def settle(self, run: str, attempt: str, wait_s: float) -> Settled:
-        fault = await self._next("settle", attempt)
-        if fault and fault.fate.ends_laptop:
-            if fault.fate is not Fate.LOST and self._host.answers:
-                self._host.acts.spawn(self._settle_late(run, attempt, _misfortune(fault)))
-            await self._line.crash()
+        fault = await self._start_call("settle", attempt)
+        if fault and fault.kind.ends_laptop:
+            if fault.kind is not Fate.LOST and self._host.answers:
+                self._host.acts.spawn(self._settle_late(run, attempt, _action_fault(fault)))
+            await self._link.crash()
         self._run = run
-        if not await self._answers():
+        if not await self._wait_until_reachable():
             return Settled(failure=Failure.UNREACHABLE, detail=f"{self.name} does not answer")
         settled = await self._host.acts.settle(run, attempt, wait_s)
-        if self._world.liar:
-            settled = self._world.liar.settle(self.name, settled)
+        if self._world.byzantine:
+            settled = self._world.byzantine.settle(self.name, settled)
         if settled.ok:
-            self._touch(create=True)
-            self._heartbeat = asyncio.create_task(self._beat(attempt))
-            self._line.beats(self._heartbeat)
+            self._touch_heartbeat(create=True)
+            self._heartbeat = asyncio.create_task(self._send_heartbeats(attempt))
+            self._link.beats(self._heartbeat)
         return settled
 
     def get_ready(self) -> None:
-        """Do nothing: no time is needed to begin a call here."""
+        """Do nothing: a simulated call needs no preparation."""
 
     async def close(self) -> None:
         if self._heartbeat:
             self._heartbeat.cancel()
 
-    # --- helpers of the verbs ---------------------------------------------------------------------------
+    # --- helpers ----------------------------------------------------------------------------------------
 
-    def _place(self, attempt: str, step: str, command: Command) -> Call:
+    def _make_call(self, attempt: str, step: str, command: Command) -> Call:
         if not self._run:
             raise RuntimeError(f"{self.name}: a step or a push needs a settle first")
         return Call(command.argv[1:], STATE, self._run, attempt, step, values=command.values)
 
-    async def _next(self, verb: str, what: str) -> Fault | None:
-        """Begin a call and return its fault. If a reboot or a lost connection is due, start that and return None."""
-        fault = await self._line.next(verb, self.name, what)
-        if fault is None or fault.fate not in (Fate.REBOOTS, Fate.VANISHES):
+    async def _start_call(self, verb: str, what: str) -> Fault | None:
+        """Start a call and return its fault. If the fault is a reboot or a lost connection, schedule it instead."""
+        fault = await self._link.next(verb, self.name, what)
+        if fault is None or fault.kind not in (Fate.REBOOTS, Fate.VANISHES):
             return fault
-        self._line.keep(asyncio.create_task(self._befall(fault)))
+        self._link.keep(asyncio.create_task(self._disrupt_host(fault)))
         return None
 
-    async def _befall(self, fault: Fault) -> None:
+    async def _disrupt_host(self, fault: Fault) -> None:
         await asyncio.sleep(fault.after_s)
-        if fault.fate is Fate.REBOOTS:
+        if fault.kind is Fate.REBOOTS:
             self._host.reboot(now_s())
             return
         self._host.is_reachable = False
         await asyncio.sleep(fault.for_s)
         self._host.is_reachable = True
 
-    async def _answers(self) -> bool:
-        """Wait up to ``PATIENCE_S`` seconds for a host that does not answer. Return True if it answers."""
-        give_up_s = now_s() + PATIENCE_S
-        while not self._host.answers and now_s() < give_up_s:
+    async def _wait_until_reachable(self) -> bool:
+        """Wait up to ``RECONNECT_S`` seconds for an unreachable host. Return True if the host is reachable."""
+        deadline_s = now_s() + PATIENCE_S
+        while not self._host.answers and now_s() < deadline_s:
             await asyncio.sleep(0.5)
         return self._host.answers
 
-    async def _settle_late(self, run: str, attempt: str, misfortune: Misfortune) -> None:
-        await asyncio.sleep(misfortune.slow_s)
-        if misfortune.after_settle_s is not None:
+    async def _settle_late(self, run: str, attempt: str, action_fault: Misfortune) -> None:
+        await asyncio.sleep(action_fault.slow_s)
+        if action_fault.after_settle_s is not None:
             await self._host.acts.settled.wait()
         await self._host.acts.settle(run, attempt, PATIENCE_S)
 
-    async def _beat(self, attempt: str) -> None:
+    async def _send_heartbeats(self, attempt: str) -> None:
         while self._host.acts.newest(self._run) == attempt:
             await asyncio.sleep(HEARTBEAT_S)
-            if self._host.answers and not self._line.is_asleep and self._host.acts.newest(self._run) == attempt:
-                self._touch(create=False)
+            if self._host.answers and not self._link.is_asleep and self._host.acts.newest(self._run) == attempt:
+                self._touch_heartbeat(create=False)
 
-    def _touch(self, *, create: bool) -> None:
+    def _touch_heartbeat(self, *, create: bool) -> None:
         claim, alive = f"{STATE}/claim", f"{STATE}/alive"
         if f'"run":"{self._run}"' not in self._host.disk.text(claim):
             return
@@ -240,20 +249,20 @@ class SimRemote:
             self._host.alive_at_s = now_s()
 
 
-def _known(command: Command, *programs: dict[str, Program]) -> Program:
-    for known in programs:
-        if program := known.get(command.argv[0]):
-            return program
+def _find_handler(command: Command, *registries: dict[str, Program]) -> Program:
+    for registry in registries:
+        if handler := registry.get(command.argv[0]):
+            return handler
     raise UnknownProgramError(" ".join(command.argv))
 
 
-def _ends_laptop(fault: Fault | None) -> bool:
-    return fault is not None and fault.fate.ends_laptop
+def _crashes_laptop(fault: Fault | None) -> bool:
+    return fault is not None and fault.kind.ends_laptop
 
 
-def _misfortune(fault: Fault) -> Misfortune:
-    """Return what the fault of a laptop's call does to the act on the host."""
-    match fault.fate:
+def _action_fault(fault: Fault) -> Misfortune:
+    """Return the effect that a call's fault has on the action on the host."""
+    match fault.kind:
         case Fate.LATE:
             return Misfortune(slow_s=SLOW_S, slow_at=fault.at)
         case Fate.AFTER_SETTLE:

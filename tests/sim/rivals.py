@@ -1,4 +1,4 @@
-"""Stories with two laptops at the same time."""
+"""Scenarios in which two laptops work at the same time."""
 
 from __future__ import annotations
 
@@ -13,9 +13,9 @@ from tests.sim.story import SILENCE_S, Story, judge
 
 
 def race(head_start_s: float) -> tuple[list[Ending], Story]:
-    """Let two operators restore the same cluster. The story is about the run that is done."""
+    """Let two operators restore the same cluster. The scenario's result describes the run that completes."""
 
-    async def told() -> tuple[list[Ending], Story]:
+    async def main() -> tuple[list[Ending], Story]:
         world = make_world()
         world.live()
 
@@ -23,49 +23,51 @@ def race(head_start_s: float) -> tuple[list[Ending], Story]:
             await asyncio.sleep(head_start_s)
             return await restore(world, make_plan(INVENTORY, OTHER_RUN, "ben@elsewhere"))
 
-        endings = await asyncio.gather(restore(world, make_plan(INVENTORY, RUN)), later())
-        done = [run for ending, run in zip(endings, (RUN, OTHER_RUN), strict=True) if ending.is_done]
-        story = Story([ending for ending in endings if ending.is_done] or list(endings))
-        await judge(world, story, done[0] if done else RUN)
-        return list(endings), story
+        sessions = await asyncio.gather(restore(world, make_plan(INVENTORY, RUN)), later())
+        done = [run for session, run in zip(sessions, (RUN, OTHER_RUN), strict=True) if session.is_done]
+        scenario = Story([session for session in sessions if session.is_done] or list(sessions))
+        await judge(world, scenario, done[0] if done else RUN)
+        return list(sessions), scenario
 
-    return play(told())
+    return play(main())
 
 
 def resume_meanwhile(at_s: float) -> tuple[Ending, Story]:
-    """Resume a run from another laptop, ``at_s`` seconds after its own laptop has begun it and while that is alive."""
+    """Resume a run from a second laptop, ``at_s`` seconds after the first started it and while the first is alive."""
 
-    async def told() -> tuple[Ending, Story]:
+    async def main() -> tuple[Ending, Story]:
         world = make_world()
         world.live()
         running = asyncio.create_task(restore(world, make_plan(INVENTORY, RUN)))
         await asyncio.sleep(at_s)
-        ending = await resume(world, RUN)
-        story = Story([await running])
-        await judge(world, story, RUN)
-        return ending, story
+        session = await resume(world, RUN)
+        scenario = Story([await running])
+        await judge(world, scenario, RUN)
+        return session, scenario
 
-    return play(told())
+    return play(main())
 
 
 def sleep_through(
     number: int, inventory: Inventory = INVENTORY, *, at: int = 1, for_s: float = SILENCE_S + 60
 ) -> tuple[Ending, Story]:
-    """Let the first laptop sleep before one of its calls, or before an act's answer (``at`` 2). Others resume the run
-    meanwhile and afterwards."""
+    """Suspend the first laptop before one of its calls or, if ``at`` is 2, before an action's response.
 
-    async def told() -> tuple[Ending, Story]:
+    Other laptops resume the run during and after the suspension.
+    """
+
+    async def main() -> tuple[Ending, Story]:
         world = make_world(inventory=inventory)
         world.live()
         faults = {number: Fault(Fate.SLEEPS, at=at, for_s=for_s)}
         sleeper = asyncio.create_task(restore(world, make_plan(inventory, RUN), faults))
-        story = Story()
-        while not (story.endings and story.is_done):
+        scenario = Story()
+        while not (scenario.endings and scenario.is_done):
             await asyncio.sleep(SILENCE_S + 30)
-            answers = await gives_word(world, RUN, story.endings[-1]) if story.endings else frozenset()
-            story.endings.append(await resume(world, RUN, answers=answers))
-        ending = await sleeper
-        await judge(world, story, RUN)
-        return ending, story
+            answers = await gives_word(world, RUN, scenario.endings[-1]) if scenario.endings else frozenset()
+            scenario.endings.append(await resume(world, RUN, answers=answers))
+        session = await sleeper
+        await judge(world, scenario, RUN)
+        return session, scenario
 
-    return play(told())
+    return play(main())

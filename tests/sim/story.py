@@ -1,4 +1,4 @@
-"""One story: interrupt a restore, resume it until it is done, and check the final state of the cluster."""
+"""Run one scenario: interrupt a restore, resume it until it is done, and check the final state of the cluster."""
 
 from __future__ import annotations
 
@@ -19,21 +19,21 @@ from tests.sim.units import ALL, FOLDER
 from tests.sim.world import World
 
 SILENCE_S = 61.0
-"""Seconds of silence after which another laptop may take over a run."""
+"""Seconds without a heartbeat after which another laptop may take over a run."""
 MOST_LAPTOPS = 8
 AFTERMATH_S, POWER_CUT_S = 150.0, 60.0
 
 
 @dataclass(slots=True)
 class Story:
-    """How the work of each laptop ended, the violations, and what the run has left on the hosts."""
+    """The result of each laptop's session, the violations, and what the run has left on the hosts."""
 
     endings: list[Ending] = field(default_factory=list)
     violations: list[str] = field(default_factory=list)
     left: dict[str, tuple[str, ...]] = field(default_factory=dict)
     commands: int = 0
     lost: tuple[str, ...] = ()
-    first: Ending | None = None  # the ending of the restore, if the story is about an undo
+    first: Ending | None = None  # the restore's session, if the scenario tests an undo
     did: str = ""
 
     @property
@@ -51,8 +51,8 @@ class Story:
 
     @property
     def errors(self) -> list[str]:
-        """Return the error type of each laptop; empty for a laptop that died or was done."""
-        return [type(ending.error).__name__ if ending.error else "" for ending in self.endings]
+        """Return each laptop's error type, or an empty string if the laptop crashed or succeeded."""
+        return [type(session.error).__name__ if session.error else "" for session in self.endings]
 
 
 def tell(
@@ -67,22 +67,22 @@ def tell(
     hooks_end: Sequence[int] = (),
     lost: Sequence[str] = (),
     returns_s: float | None = None,
-    liar: Liar | None = None,
+    byzantine: Liar | None = None,
 ) -> Story:
-    """Run a whole story in virtual time. The first laptop gets the first faults, and so on; later ones get none.
+    """Run a whole scenario in virtual time. The n-th laptop gets the n-th set of faults; further laptops get none.
 
-    ``in_the_pause`` is called while the operator restores the persistent volumes, ``between`` after a laptop has ended
-    before the run is done. ``hooks_end`` contains the exit statuses of the first hooks. ``lost`` are masters that are
-    gone before the plan is made; the first of them starts on its old disk ``returns_s`` seconds later. With a ``liar``
-    the run may fail, but its last error must name that host.
+    ``during_pause`` is called while the operator restores the persistent volumes, and ``between`` after each laptop
+    that leaves the run incomplete. ``hook_exit_codes`` holds the exit statuses of the first hooks. ``lost`` names
+    masters that are gone before the plan is made; the first of them starts on its old disk ``returns_s`` seconds later.
+    With a ``byzantine`` host the run may fail, but its last error must name that host.
     """
 
-    async def told() -> Story:
+    async def main() -> Story:
         world = make_world(vendor, inventory)
         world.in_the_pause, world.pause_s = in_the_pause, pause_s
         world.witness.hooks.fails += hooks_end
-        if liar:
-            world.liar, world.witness.liar = replace(liar), liar.name
+        if byzantine:
+            world.byzantine, world.witness.byzantine = replace(byzantine), byzantine.name
             world.witness.watch(world.masters)
         for name in lost:
             world.lose(name)
@@ -90,106 +90,115 @@ def tell(
         if returns_s is not None:
             asyncio.get_running_loop().call_later(returns_s, world.bring_back, lost[0])
         world.live()
-        story = Story()
-        run = await _to_the_end(world, story, faults, wait_s, most_laptops, between)
-        await judge(world, story, run)
-        return story
+        scenario = Story()
+        run = await _run_until_done(world, scenario, faults, wait_s, most_laptops, between)
+        await judge(world, scenario, run)
+        return scenario
 
-    return play(told())
+    return play(main())
 
 
-async def _to_the_end(
+async def _run_until_done(
     world: World,
-    story: Story,
+    scenario: Story,
     faults: Sequence[Faults],
     wait_s: float,
-    most: int,
+    max_laptops: int,
     between: Callable[[World], None] | None,
 ) -> str:
-    """Run one laptop after another until the run is done. Return its id: a run that never began gets a new id."""
+    """Run one laptop after another until the run is done, and return its id. A run that never started gets a new id."""
     run, has_begun = RUN, False
-    for number in range(most):
-        mine = faults[number] if number < len(faults) else {}
+    for number in range(max_laptops):
+        laptop_faults = faults[number] if number < len(faults) else {}
         plan = make_plan(world.inventory, run, manual=world.masters[0].vendor.idle)
-        answers = await gives_word(world, run, story.endings[-1]) if story.endings else frozenset()
-        ending = await (resume(world, run, mine, answers) if has_begun else restore(world, plan, mine))
-        story.endings.append(ending)
-        if ending.is_done:
+        answers = await gives_word(world, run, scenario.endings[-1]) if scenario.endings else frozenset()
+        session = await (
+            resume(world, run, laptop_faults, answers) if has_begun else restore(world, plan, laptop_faults)
+        )
+        scenario.endings.append(session)
+        if session.is_done:
             break
         if between:
             between(world)
         has_begun = True
-        if ending.error and never_began(ending.error):
+        if session.error and never_began(session.error):
             run, has_begun = f"{RUN}{number}", False
         await asyncio.sleep(wait_s)
     return run
 
 
-async def judge(world: World, story: Story, run: str) -> None:
-    """Check the cluster after all late acts have ended, and again after a power cut of all masters."""
-    story.commands = world.witness.commands
-    if not story.is_done:
-        error = story.endings[-1].error
-        story.violations = [
+async def judge(world: World, scenario: Story, run: str) -> None:
+    """Check the cluster after all late actions have finished, and again after a power cut on all masters."""
+    scenario.commands = world.witness.commands
+    if not scenario.is_done:
+        error = scenario.endings[-1].error
+        scenario.violations = [
             *world.witness.violations,
-            *([] if names_liar(world, story) else [f"it never ends: {error}"]),
+            *([] if names_liar(world, scenario) else [f"the run never finishes: {error}"]),
         ]
         return
     await asyncio.sleep(AFTERMATH_S)
-    story.left = leftovers(world, run)
-    there = [host for host in world.hosts.values() if host.name not in world.lost]
-    wrong = [it for host in there for it in (*_left_behind(host, run), *left_stopped(host))] + wrong_now(world)
-    wrong += [it for host in there if not host.is_master for it in old_watches(world, host)]
-    story.lost = tuple(world.lost)
-    wrong += await lose_power(world)
-    wrong += [f"after a power cut: {it}" for it in wrong_now(world)]
-    story.violations = [*world.witness.violations, *(it for it in wrong if not world.witness.concerns_liar(it))]
+    scenario.left = leftovers(world, run)
+    hosts = [host for host in world.hosts.values() if host.name not in world.lost]
+    violations = [
+        problem for host in hosts for problem in (*_check_part_files(host, run), *left_stopped(host))
+    ] + wrong_now(world)
+    violations += [problem for host in hosts if not host.is_master for problem in old_watches(world, host)]
+    scenario.lost = tuple(world.lost)
+    violations += await lose_power(world)
+    violations += [f"after a power cut: {problem}" for problem in wrong_now(world)]
+    scenario.violations = [
+        *world.witness.violations,
+        *(problem for problem in violations if not world.witness.concerns_liar(problem)),
+    ]
 
 
-def names_liar(world: World, story: Story) -> bool:
-    """Whether a run that has failed says whose fault that is. A run that never began says it in its first error."""
-    errors = [ending.error for ending in story.endings if ending.error and not never_began(ending.error)]
-    return world.liar is not None and bool(errors) and world.liar.name in errors[-1].message
+def names_liar(world: World, scenario: Story) -> bool:
+    """Return True if the last error names the Byzantine host. Errors that say the run never started are skipped."""
+    errors = [session.error for session in scenario.endings if session.error and not never_began(session.error)]
+    return world.byzantine is not None and bool(errors) and world.byzantine.name in errors[-1].message
 
 
 async def lose_power(world: World) -> list[str]:
-    """Reboot all masters at once. Return the violations if a master loses acknowledged writes."""
+    """Reboot all masters at once. Return a violation for each master that loses acknowledged writes."""
     before = next(host for host in world.masters if not world.witness.distrusts(host.name)).known()
     for host in world.masters:
         host.reboot(asyncio.get_running_loop().time())
     await asyncio.sleep(POWER_CUT_S)
-    afters = ((host.name, host.known()) for host in world.masters)
+    histories = ((host.name, host.known()) for host in world.masters)
     return [
-        f"{name}: a power cut after the end loses acknowledged writes"
-        for name, after in afters
+        f"{name}: a power cut after the run loses acknowledged writes"
+        for name, after in histories
         if before and after and not after.extends(before)
     ]
 
 
-def _left_behind(host: SimHost, run: str) -> list[str]:
-    """Return the files that a restore has left on a host although it has ended."""
-    return [f"{host.name}: {path} is left behind" for path in _own(host, run) if ".part" in path]
+def _check_part_files(host: SimHost, run: str) -> list[str]:
+    """Return a violation for each part file that a completed restore has left on a host."""
+    return [f"{host.name}: {path} is left behind" for path in _files_of_run(host, run) if ".part" in path]
 
 
 def left_stopped(host: SimHost) -> list[str]:
-    """Return what a run may not leave after its end: files outside its own folder, and stopped units."""
+    """Return violations for what a completed run may not leave: files outside its directory, and stopped units."""
     paths = [path for path in host.disk.files if path.startswith((f"{FOLDER}/", "/etc/hosts."))]
     paths += [path for name in ("hold", "claim", "alive") if host.disk.is_file(path := f"{STATE}/{name}")]
-    wrong = [f"{host.name}: {path} is left behind" for path in paths]
-    wrong += [f"{host.name}: {unit} is left stopped" for unit in ALL if not host.units.is_active(unit)]
+    violations = [f"{host.name}: {path} is left behind" for path in paths]
+    violations += [f"{host.name}: {unit} is left stopped" for unit in ALL if not host.units.is_active(unit)]
     return (
-        wrong if host.disk.text("/etc/hosts") == HOSTS.strip() else [*wrong, f"{host.name}: its hosts file is changed"]
+        violations
+        if host.disk.text("/etc/hosts") == HOSTS.strip()
+        else [*violations, f"{host.name}: its hosts file is changed"]
     )
 
 
 def old_watches(world: World, worker: SimHost) -> list[str]:
-    """Return whether a worker's pods have watched the cluster since before its restore, though the policy ends them."""
+    """Return a violation if a worker's pods predate the restore, although the policy restarts them."""
     markers = [(host, path) for host in world.masters for path in host.disk.files if "/start.lift/" in path]
     starts = [int(host.disk.text(path).split()[1]) for host, path in markers if path.endswith("/started")]
     clock = VirtualClock()
     since_s = clock.time() - clock.monotonic() + worker.pods_since_s
-    ends_them = world.inventory.policies.workers.restart in (Restart.REBOOT, Restart.PODS)
-    return [f"{worker.name}: its pods keep old watches"] if ends_them and starts and since_s < min(starts) else []
+    restarts_pods = world.inventory.policies.workers.restart in (Restart.REBOOT, Restart.PODS)
+    return [f"{worker.name}: its pods keep stale watches"] if restarts_pods and starts and since_s < min(starts) else []
 
 
 def serves(world: World, host: SimHost) -> list[str]:
@@ -197,32 +206,32 @@ def serves(world: World, host: SimHost) -> list[str]:
 
 
 def wrong_now(world: World) -> list[str]:
-    wrong = []
+    violations = []
     for host in world.masters:
         if not is_restored(host.known(), SNAPSHOT):
-            wrong.append(f"{host.name} is not restored")
-        wrong += serves(world, host)
+            violations.append(f"{host.name} is not restored")
+        violations += serves(world, host)
         if host.disk.is_file(ARMED):
-            wrong.append(f"{host.name}: restore.db is still armed")
-    return wrong
+            violations.append(f"{host.name}: restore.db is still armed")
+    return violations
 
 
 def leftovers(world: World, run: str) -> dict[str, tuple[str, ...]]:
-    """Return what a run leaves on each host, without the parts that differ between attempts or moments."""
-    return {host.name: (*_files(host, run), *_state(host)) for host in world.hosts.values()}
+    """Return what a run leaves on each host, without the parts that depend on the attempt or on timing."""
+    return {host.name: (*_stable_files(host, run), *_host_state(host)) for host in world.hosts.values()}
 
 
-def _files(host: SimHost, run: str) -> list[str]:
-    known_to_differ = ("/steps/", "/member/", "restore.db.kr-", "/witnessed")  # a reboot ends the witness
-    paths = _own(host, run)
+def _stable_files(host: SimHost, run: str) -> list[str]:
+    known_to_differ = ("/steps/", "/member/", "restore.db.kr-", "/witnessed")  # a reboot kills the hash recorder
+    paths = _files_of_run(host, run)
     return sorted(path.replace(run, "RUN") for path in paths if not any(part in path for part in known_to_differ))
 
 
-def _own(host: SimHost, run: str) -> list[str]:
-    """Return the files that belong to no other run. A run that never began leaves its plan in its own folder."""
+def _files_of_run(host: SimHost, run: str) -> list[str]:
+    """Return the files that belong to no other run. A run that never started leaves its plan in its own directory."""
     return [path for path in host.disk.files if RUN not in path or f"{run}/" in path]
 
 
-def _state(host: SimHost) -> list[str]:
+def _host_state(host: SimHost) -> list[str]:
     hosts_file = host.disk.text("/etc/hosts")
     return [*(f"{unit} runs" for unit in sorted(host.units.since)), f"hosts file: {hosts_file}"]

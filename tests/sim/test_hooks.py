@@ -28,105 +28,108 @@ def with_hook(place: HookPlace, *, rerunnable: bool = False) -> Inventory:
 
 @cache
 def calls(place: HookPlace) -> list[Called]:
-    story = tell(inventory=with_hook(place))
-    assert (story.violations, story.errors) == ([], [""])
-    assert story.left == undisturbed().left
-    return story.calls
+    scenario = tell(inventory=with_hook(place))
+    assert (scenario.violations, scenario.errors) == ([], [""])
+    assert scenario.left == undisturbed().left
+    return scenario.calls
 
 
-def in_the_phase(place: HookPlace) -> list[int]:
-    whats = [call.what.startswith("volumes.") for call in calls(place)]
-    first, last = whats.index(True), len(whats) - 1 - whats[::-1].index(True)
+def hook_call_numbers(place: HookPlace) -> list[int]:
+    is_hook_call = [call.what.startswith("volumes.") for call in calls(place)]
+    first, last = is_hook_call.index(True), len(is_hook_call) - 1 - is_hook_call[::-1].index(True)
     return list(range(first - AROUND, last + AROUND + 1))
 
 
-def ends(story: Story) -> None:
-    assert story.violations == [], (story.errors, [ending.error for ending in story.endings])
-    assert story.left == undisturbed().left
+def assert_completes(scenario: Story) -> None:
+    assert scenario.violations == [], (scenario.errors, [session.error for session in scenario.endings])
+    assert scenario.left == undisturbed().left
 
 
 @pytest.mark.parametrize("place", PLACES)
-@pytest.mark.parametrize("fate", Fate)
-def test_a_restore_that_is_disturbed_around_its_hook(place: HookPlace, fate: Fate, some: Some) -> None:
-    for number in some(in_the_phase(place), 2, tuple(Fate).index(fate)):
-        for after_s in (0.0, 20.0) if fate is Fate.AFTER_SETTLE else (0.4,):
-            fault = Fault(fate, at=2, after_s=after_s, for_s=200)
-            ends(tell({number: fault}, inventory=with_hook(place)))
+@pytest.mark.parametrize("fault_kind", Fate)
+def test_restore_survives_any_fault_around_hook(place: HookPlace, fault_kind: Fate, sample: Some) -> None:
+    for number in sample(hook_call_numbers(place), 2, tuple(Fate).index(fault_kind)):
+        for after_s in (0.0, 20.0) if fault_kind is Fate.AFTER_SETTLE else (0.4,):
+            fault = Fault(fault_kind, at=2, after_s=after_s, for_s=200)
+            assert_completes(tell({number: fault}, inventory=with_hook(place)))
 
 
 @pytest.mark.parametrize("place", PLACES)
-@pytest.mark.parametrize("fate", CRASHES)
-def test_third_laptop_completes_after_two_died_in_hook(place: HookPlace, fate: Fate, some: Some) -> None:
+@pytest.mark.parametrize("fault_kind", CRASHES)
+def test_third_laptop_completes_after_two_crash_in_hook(place: HookPlace, fault_kind: Fate, sample: Some) -> None:
     """The second laptop finds a hook with an unknown result."""
-    for number in some(in_the_phase(place), 4, CRASHES.index(fate)):
-        for second in some(range(8, 30, 5), 1, CRASHES.index(fate)):
-            ends(tell({number: Fault(Fate.DIED, at=2)}, {second: Fault(fate, at=2)}, inventory=with_hook(place)))
+    for number in sample(hook_call_numbers(place), 4, CRASHES.index(fault_kind)):
+        for second in sample(range(8, 30, 5), 1, CRASHES.index(fault_kind)):
+            assert_completes(
+                tell({number: Fault(Fate.DIED, at=2)}, {second: Fault(fault_kind, at=2)}, inventory=with_hook(place))
+            )
 
 
 @pytest.mark.parametrize("place", PLACES)
 def test_failed_hook_runs_again_on_resume(place: HookPlace) -> None:
-    story = tell(inventory=with_hook(place), hooks_end=(3, 4, 5))
-    ends(story)
-    assert story.errors[:-1] == ["HaltedError"] * (len(story.errors) - 1)
-    assert story.resumes == (3 if place is HookPlace.LAPTOP else 1)
-    error = story.endings[0].error
+    scenario = tell(inventory=with_hook(place), hooks_end=(3, 4, 5))
+    assert_completes(scenario)
+    assert scenario.errors[:-1] == ["HaltedError"] * (len(scenario.errors) - 1)
+    assert scenario.resumes == (3 if place is HookPlace.LAPTOP else 1)
+    error = scenario.endings[0].error
     assert error is not None
     assert error.message.endswith("`resume` runs it again, and with --volumes-done skips it as done")
 
 
 @pytest.mark.parametrize("place", PLACES)
-def test_rerunnable_hook_runs_again_after_it_was_cut_off(place: HookPlace) -> None:
-    begins = next(
+def test_interrupted_hook_reruns_only_if_rerunnable(place: HookPlace) -> None:
+    hook_call = next(
         n for n, call in enumerate(calls(place)) if call.what == "volumes.hook" and call.verb in ("hook", "act")
     )
-    story = tell({begins: Fault(Fate.DIED, at=2)}, inventory=with_hook(place, rerunnable=True))
-    ends(story)
-    assert story.errors == ["", ""]
-    asked = tell({begins: Fault(Fate.DIED, at=2)}, inventory=with_hook(place))
-    ends(asked)
-    assert asked.errors == ["", "HaltedError", ""]
-    error = asked.endings[1].error
+    scenario = tell({hook_call: Fault(Fate.DIED, at=2)}, inventory=with_hook(place, rerunnable=True))
+    assert_completes(scenario)
+    assert scenario.errors == ["", ""]
+    not_rerunnable = tell({hook_call: Fault(Fate.DIED, at=2)}, inventory=with_hook(place))
+    assert_completes(not_rerunnable)
+    assert not_rerunnable.errors == ["", "HaltedError", ""]
+    error = not_rerunnable.endings[1].error
     assert error is not None
     assert error.message.endswith("resume with --volumes-done once its work is done")
 
 
 @pytest.mark.parametrize("place", PLACES)
-@pytest.mark.parametrize("fate", [Fate.LOST, Fate.DONE, Fate.DIED, Fate.LATE])
-def test_an_abort_takes_back_what_a_hook_has_begun(place: HookPlace, fate: Fate) -> None:
+@pytest.mark.parametrize("fault_kind", [Fate.LOST, Fate.DONE, Fate.DIED, Fate.LATE])
+def test_abort_undoes_started_hook(place: HookPlace, fault_kind: Fate) -> None:
     inventory = with_hook(place)
-    for number in in_the_phase(place)[: -AROUND - 1]:
-        story = tell_undo("abort", {number: Fault(fate, at=2)}, inventory=inventory)
-        assert story.violations == [], calls(place)[number]
-        assert story.did == "abort"
+    for number in hook_call_numbers(place)[: -AROUND - 1]:
+        scenario = tell_undo("abort", {number: Fault(fault_kind, at=2)}, inventory=inventory)
+        assert scenario.violations == [], calls(place)[number]
+        assert scenario.did == "abort"
 
 
 @pytest.mark.parametrize("place", PLACES)
-def test_rollback_survives_any_fault(place: HookPlace, some: Some) -> None:
+def test_rollback_survives_any_fault(place: HookPlace, sample: Some) -> None:
     inventory = with_hook(place)
     first = tell_undo("rollback", {}, inventory=inventory)
     assert (first.violations, first.errors) == ([], [""])
-    back = [number for number, call in enumerate(first.calls) if call.what.startswith("volumes.undo")]
-    for index, fate in enumerate((Fate.LOST, Fate.DONE, Fate.DIED, Fate.LATE, Fate.REBOOTS, Fate.FULL)):
-        for number in some(back, 1, index):
-            story = tell_undo("rollback", {}, {number: Fault(fate, at=2, after_s=0.4)}, inventory=inventory)
-            assert story.violations == [], (first.calls[number], fate, story.errors)
-            assert story.did == "rollback"
+    undo_calls = [number for number, call in enumerate(first.calls) if call.what.startswith("volumes.undo")]
+    for index, fault_kind in enumerate((Fate.LOST, Fate.DONE, Fate.DIED, Fate.LATE, Fate.REBOOTS, Fate.FULL)):
+        for number in sample(undo_calls, 1, index):
+            scenario = tell_undo("rollback", {}, {number: Fault(fault_kind, at=2, after_s=0.4)}, inventory=inventory)
+            assert scenario.violations == [], (first.calls[number], fault_kind, scenario.errors)
+            assert scenario.did == "rollback"
 
 
 @pytest.mark.parametrize("place", PLACES)
 @pytest.mark.parametrize("lost", ["master-1", "master-2"])
-def test_a_master_that_is_lost_at_the_hook_is_left_out(place: HookPlace, lost: str) -> None:
+def test_master_lost_during_hook_is_left_out(place: HookPlace, lost: str) -> None:
     """Every other master has the same record of a hook on the laptop."""
-    for number in in_the_phase(place):
-        story = tell({number: Fault(Fate.DONE)}, inventory=with_hook(place), between=lambda it: it.lose(lost))
-        assert story.violations == [], (calls(place)[number], story.errors)
+    for number in hook_call_numbers(place):
+        scenario = tell({number: Fault(Fate.DONE)}, inventory=with_hook(place), between=lambda world: world.lose(lost))
+        assert scenario.violations == [], (calls(place)[number], scenario.errors)
 
 
 @pytest.mark.parametrize("place", PLACES)
 def test_laptop_that_slept_through_resume_runs_no_hook(place: HookPlace) -> None:
-    """The laptop had recorded on every master that the hook begins. But meanwhile the operator has confirmed that the
-    hook's work is done, and the cluster is up again."""
-    for number, at in [(number, at) for number in in_the_phase(place) for at in (1, 2)]:
-        ending, story = sleep_through(number, with_hook(place), at=at, for_s=400)
-        assert story.violations == [], calls(place)[number]
-        assert type(ending.error).__name__ == "LockedError", calls(place)[number]
+    """The laptop had recorded the hook's start on every master. While it slept, the operator confirmed that the
+    hook's work is done, and the cluster came back up.
+    """
+    for number, at in [(number, at) for number in hook_call_numbers(place) for at in (1, 2)]:
+        session, scenario = sleep_through(number, with_hook(place), at=at, for_s=400)
+        assert scenario.violations == [], calls(place)[number]
+        assert type(session.error).__name__ == "LockedError", calls(place)[number]

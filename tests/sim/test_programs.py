@@ -1,7 +1,7 @@
-"""Compare the simulator's programs with the real scripts: from the same files, the same exit status and files.
+"""Compare the simulated scripts with the real ones: the same input files must give the same exit status and files.
 
-Programs that need a running systemd, a network or an etcd (`inactive`, `stopped`, `proof`, `ready`, `lease`,
-`restarted`, `running`, `agree`) are compared by the tests of those scripts, not here.
+Probes that need a running systemd, a network or an etcd (inactive or running units, stopped processes, the proof, API
+readiness, leases, restarts, member agreement) are covered by the tests of those scripts instead.
 """
 
 from __future__ import annotations
@@ -52,8 +52,8 @@ IS_HELD: Given = IS_OURS | {"folder": "ROOT/units", "units": ("a", "b")}
 
 CASES = [
     Case("a free host", "claim/take.sh", {"laptop": "ana@laptop"}, PLAN),
-    Case("a host that is ours", "claim/take.sh", {"laptop": "ana@laptop"}, PLAN | OURS),
-    Case("another's host", "claim/take.sh", {"laptop": "ana@laptop"}, PLAN | THEIRS),
+    Case("a host claimed by this run", "claim/take.sh", {"laptop": "ana@laptop"}, PLAN | OURS),
+    Case("a host claimed by another run", "claim/take.sh", {"laptop": "ana@laptop"}, PLAN | THEIRS),
     Case(
         "a claim that died before its link",
         "claim/take.sh",
@@ -61,13 +61,13 @@ CASES = [
         PLAN | {f"{FOLDER}/claim": "{}\n"},
     ),
     Case("our heartbeat", "claim/end_heartbeat.sh", {}, OURS | {"state/alive": ""}),
-    Case("another's heartbeat", "claim/end_heartbeat.sh", {}, THEIRS | {"state/alive": ""}),
-    Case("a host that is ours", "release/claim.sh", {}, OURS | {"state/alive": "", f"{FOLDER}/claim": "x"}),
-    Case("another's host", "release/claim.sh", {}, THEIRS | {"state/alive": "", f"{FOLDER}/claim": "x"}),
+    Case("another run's heartbeat", "claim/end_heartbeat.sh", {}, THEIRS | {"state/alive": ""}),
+    Case("a host claimed by this run", "release/claim.sh", {}, OURS | {"state/alive": "", f"{FOLDER}/claim": "x"}),
+    Case("a host claimed by another run", "release/claim.sh", {}, THEIRS | {"state/alive": "", f"{FOLDER}/claim": "x"}),
     Case("a release that died", "release/claim.sh", {}, {"state/alive": "", f"{FOLDER}/claim": "x"}),
     Case("names that are missing", "resolve/hosts.sh", {"hosts": "ROOT/etc/hosts", "lines": "10.0.0.1\tetcd0"}, HOSTS),
     Case(
-        "put again",
+        "entries added again",
         "resolve/hosts.sh",
         {"hosts": "ROOT/etc/hosts", "lines": "10.0.0.2\tetcd0"},
         {"etc/hosts": f"a\n{BLOCK}b\n"},
@@ -91,7 +91,7 @@ CASES = [
         },
     ),
     Case(
-        "set over another's",
+        "set over another run's hold",
         "stop/hold.sh",
         {
             "folder": "ROOT/units",
@@ -103,8 +103,8 @@ CASES = [
         {"state/hold": "other\n"},
     ),
     Case("lift", "start/lift.sh", {}, HELD | DROP_INS),
-    Case("lift what is another's", "start/lift.sh", {}, {"state/hold": "other\n"}),
-    Case("lift what is lifted", "start/lift.sh", {}, DROP_INS),
+    Case("lift another run's hold", "start/lift.sh", {}, {"state/hold": "other\n"}),
+    Case("lifted already", "start/lift.sh", {}, DROP_INS),
     Case(
         "clear",
         "release/hold.sh",
@@ -140,13 +140,16 @@ CASES = [
     Case("nothing left", "start/disarm.sh", DISARM, MEMBER),
     Case("restore.db left, and no member serves", "start/disarm.sh", DISARM, MEMBER | {"data/restore.db": "new"}),
     Case(
-        "a snapshot that is there", "safeguard/take.sh", {"agent": "ROOT/programs/kublr"}, {f"{FOLDER}/safety.db": "x"}
+        "the snapshot exists already",
+        "safeguard/take.sh",
+        {"agent": "ROOT/programs/kublr"},
+        {f"{FOLDER}/safety.db": "x"},
     ),
-    Case("nobody's", "claim/is_ours.sh", IS_OURS),
-    Case("ours", "claim/is_ours.sh", IS_OURS, OURS),
-    Case("another's", "claim/is_ours.sh", IS_OURS, THEIRS),
+    Case("unclaimed", "claim/is_ours.sh", IS_OURS),
+    Case("claimed by this run", "claim/is_ours.sh", IS_OURS, OURS),
+    Case("claimed by another run", "claim/is_ours.sh", IS_OURS, THEIRS),
     Case(
-        "the file",
+        "the expected file",
         "stage/is_received.sh",
         {"path": "ROOT/data/restore.db", "sha256": sha256_of("new")},
         {"data/restore.db": "new"},
@@ -176,7 +179,7 @@ CASES = [
         HELD | DROP_INS,
     ),
     Case(
-        "another's hold",
+        "another run's hold",
         "stop/is_held.sh",
         IS_HELD | {"units": ("a",)},
         DROP_INS | {"state/hold": "x\n"},
@@ -218,7 +221,7 @@ CASES = [
 
 
 @pytest.mark.parametrize("case", CASES, ids=lambda case: f"{case.script}: {case.name}")
-def test_simulated_act_has_effect_of_its_script(case: Case, tmp_path: Path) -> None:
+def test_simulated_script_matches_real_script(case: Case, tmp_path: Path) -> None:
     files = {path: text.replace("ROOT", str(tmp_path)) for path, text in case.files.items()}
     values = placed_in(case.values, tmp_path)
     assert simulated(case.script, values, files, tmp_path) == real(case.script, values, files, tmp_path)

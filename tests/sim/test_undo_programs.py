@@ -1,4 +1,4 @@
-"""Compare the programs that undo or finish a run with the real scripts, as `test_programs` does."""
+"""Compare the simulated scripts that undo or finish a run with the real ones, as `test_script_parity` does."""
 
 from __future__ import annotations
 
@@ -27,54 +27,54 @@ from tests.sim.twins import (
 )
 
 UNDONE = OTHER_RUN
-ITS_FOLDER, ITS_KEPT = f"state/{UNDONE}", f"data.kr-{UNDONE}"
-ITS_HOLD = {"state/hold": f"{UNDONE}\n"}
-OLD = {f"{ITS_KEPT}/snap/db": "old database", f"{ITS_KEPT}/wal/0.wal": "old log"}
-OLD_SUMS = {f"{ITS_FOLDER}/kept.sums": f"{sha256_of('old log')}  ./wal/0.wal\n{sha256_of('old database')}  ./snap/db\n"}
-IS_KEPT = {f"{ITS_FOLDER}/kept": "a list\n"}
+UNDONE_DIR, UNDONE_KEPT = f"state/{UNDONE}", f"data.kr-{UNDONE}"
+UNDONE_HOLD = {"state/hold": f"{UNDONE}\n"}
+OLD = {f"{UNDONE_KEPT}/snap/db": "old database", f"{UNDONE_KEPT}/wal/0.wal": "old log"}
+OLD_SUMS = {f"{UNDONE_DIR}/kept.sums": f"{sha256_of('old log')}  ./wal/0.wal\n{sha256_of('old database')}  ./snap/db\n"}
+IS_KEPT = {f"{UNDONE_DIR}/kept": "a list\n"}
 ARMED = {"data/restore.db": "new"}
-SCHEDULED = {f"{ITS_FOLDER}/steps/commit.schedule/1-x/started": "1 2 3 4\n"}
+SCHEDULED = {f"{UNDONE_DIR}/steps/commit.schedule/1-x/started": "1 2 3 4\n"}
 ASIDE = {f"data/restore.db.kr-{UNDONE}": "earlier"}
-PUTBACK: Given = {"member": "ROOT/data/member", "kept": f"ROOT/{ITS_KEPT}", "undone": UNDONE}
-UNSCHEDULE: Given = PUTBACK | {"data": "ROOT/data", "schedules": f"ROOT/{ITS_FOLDER}/steps/commit.schedule"}
+PUTBACK: Given = {"member": "ROOT/data/member", "kept": f"ROOT/{UNDONE_KEPT}", "undone": UNDONE}
+UNSCHEDULE: Given = PUTBACK | {"data": "ROOT/data", "schedules": f"ROOT/{UNDONE_DIR}/steps/commit.schedule"}
 SWAP: Given = PUTBACK | {"data": "ROOT/data", "aside": f"ROOT/{KEPT}"}
 STAGED = {
-    f"{ITS_FOLDER}/snapshot.db": "new",
-    f"{ITS_FOLDER}/snapshot.db.part.2-x.1": "n",
-    f"{ITS_FOLDER}/safety.db": "s",
+    f"{UNDONE_DIR}/snapshot.db": "new",
+    f"{UNDONE_DIR}/snapshot.db.part.2-x.1": "n",
+    f"{UNDONE_DIR}/safety.db": "s",
 }
 RETURNED: Given = {"state": "ROOT/state", "run": RUN, "data": "ROOT/data", "member": "ROOT/data/member"}
 IS_BACK = {f"{FOLDER}/returned": "a list\n"}
-UNCHANGED: Given = {"state": "ROOT/state", "run": UNDONE, "kept": f"ROOT/{ITS_KEPT}"}
+UNCHANGED: Given = {"state": "ROOT/state", "run": UNDONE, "kept": f"ROOT/{UNDONE_KEPT}"}
 UNTOUCHED: Given = PUTBACK | {"state": "ROOT/state", "data": "ROOT/data"}
-UNSTARTED: Given = {"run": UNDONE, "starts": f"ROOT/{ITS_FOLDER}/steps/start."}
-ITS_CLAIM = PLAN | THEIRS | {f"{ITS_FOLDER}/attempt": "3-x\n"}
+UNSTARTED: Given = {"run": UNDONE, "starts": f"ROOT/{UNDONE_DIR}/steps/start."}
+UNDONE_CLAIM = PLAN | THEIRS | {f"{UNDONE_DIR}/attempt": "3-x\n"}
 
 CASES = [
-    Case("the run's that is taken back", "claim/take.sh", {"laptop": "ana@laptop", "undone": UNDONE}, ITS_CLAIM),
-    Case("a run's that is taken back, and free", "claim/take.sh", {"laptop": "ana@laptop", "undone": UNDONE}, PLAN),
-    Case("lift the other run's", "start/lift.sh", {"undone": UNDONE}, ITS_HOLD),
+    Case("claimed by the undone run", "claim/take.sh", {"laptop": "ana@laptop", "undone": UNDONE}, UNDONE_CLAIM),
+    Case("released by the undone run", "claim/take.sh", {"laptop": "ana@laptop", "undone": UNDONE}, PLAN),
+    Case("lift the undone run's hold", "start/lift.sh", {"undone": UNDONE}, UNDONE_HOLD),
     Case(
         "remove the other run's lines",
         "release/hosts.sh",
         {"hosts": "ROOT/etc/hosts", "undone": UNDONE},
-        {"etc/hosts": f"a\n{BLOCK.replace(RUN, UNDONE)}", f"{ITS_FOLDER}/hosts.before": "a\n"},
+        {"etc/hosts": f"a\n{BLOCK.replace(RUN, UNDONE)}", f"{UNDONE_DIR}/hosts.before": "a\n"},
     ),
     Case("nothing scheduled", "commit/unschedule.sh", UNSCHEDULE, MEMBER | SCHEDULED),
     Case("scheduled", "commit/unschedule.sh", UNSCHEDULE, MEMBER | SCHEDULED | ARMED),
     Case("scheduled again", "commit/unschedule.sh", UNSCHEDULE, SCHEDULED | ARMED | ASIDE),
-    Case("scheduled by another", "commit/unschedule.sh", UNSCHEDULE, MEMBER | ARMED),
-    Case("set aside", "commit/putback.sh", PUTBACK, ITS_HOLD | MEMBER | OLD),
+    Case("scheduled by another run", "commit/unschedule.sh", UNSCHEDULE, MEMBER | ARMED),
+    Case("set aside", "commit/putback.sh", PUTBACK, UNDONE_HOLD | MEMBER | OLD),
     Case(
         "set aside, held by the undo",
         "commit/putback.sh",
         PUTBACK,
-        HELD | MEMBER | OLD | {f"{ITS_KEPT}.part/snap/db": "o"},
+        HELD | MEMBER | OLD | {f"{UNDONE_KEPT}.part/snap/db": "o"},
     ),
-    Case("set aside, no copy yet", "commit/putback.sh", PUTBACK, ITS_HOLD | {"data/other": ""} | OLD),
+    Case("set aside, no copy yet", "commit/putback.sh", PUTBACK, UNDONE_HOLD | {"data/other": ""} | OLD),
     Case("a host that is not held", "commit/putback.sh", PUTBACK, MEMBER | OLD),
-    Case("a copy twice", "commit/putback.sh", PUTBACK, ITS_HOLD | MEMBER | OLD | {f"{ITS_KEPT}.copy/snap/db": "x"}),
-    Case("back already", "commit/putback.sh", PUTBACK, ITS_HOLD | MEMBER | {f"{ITS_KEPT}.copy/snap/db": "x"}),
+    Case("two copies", "commit/putback.sh", PUTBACK, UNDONE_HOLD | MEMBER | OLD | {f"{UNDONE_KEPT}.copy/snap/db": "x"}),
+    Case("back already", "commit/putback.sh", PUTBACK, UNDONE_HOLD | MEMBER | {f"{UNDONE_KEPT}.copy/snap/db": "x"}),
     Case("restored", "commit/swap.sh", SWAP, HELD | MEMBER | OLD | IS_KEPT),
     Case("restored, restore.db left", "commit/swap.sh", SWAP, HELD | MEMBER | OLD | IS_KEPT | ARMED | ASIDE),
     Case(
@@ -84,14 +84,16 @@ CASES = [
         HELD | OLD | IS_KEPT | {f"{KEPT}/snap/db": "x", "data/other": ""},
     ),
     Case("a swap that died after both", "commit/swap.sh", SWAP, HELD | MEMBER | IS_KEPT | {f"{KEPT}/snap/db": "x"}),
-    Case("no old data", "commit/swap.sh", SWAP, HELD | MEMBER | {f"{ITS_FOLDER}/kept": "none\n"}),
-    Case("a member twice", "commit/swap.sh", SWAP, HELD | MEMBER | OLD | IS_KEPT | {f"{KEPT}/snap/db": "x"}),
+    Case("no old data", "commit/swap.sh", SWAP, HELD | MEMBER | {f"{UNDONE_DIR}/kept": "none\n"}),
+    Case("two member directories", "commit/swap.sh", SWAP, HELD | MEMBER | OLD | IS_KEPT | {f"{KEPT}/snap/db": "x"}),
     Case("back already", "commit/swap.sh", SWAP, HELD | MEMBER | IS_KEPT | IS_BACK),
-    Case("held by the run that is taken back", "commit/swap.sh", SWAP, ITS_HOLD | MEMBER | OLD | IS_KEPT),
+    Case("held by the undone run", "commit/swap.sh", SWAP, UNDONE_HOLD | MEMBER | OLD | IS_KEPT),
     Case("old data", "release/unkeep.sh", PUTBACK, MEMBER | OLD | OLD_SUMS),
-    Case("old data that has changed", "release/unkeep.sh", PUTBACK, MEMBER | OLD | OLD_SUMS | {f"{ITS_KEPT}/new": "x"}),
-    Case("all that is left", "release/unkeep.sh", PUTBACK, {"data/other": ""} | OLD | OLD_SUMS),
-    Case("half removed", "release/unkeep.sh", PUTBACK, MEMBER | {f"{ITS_KEPT}.part/snap/db": "old"}),
+    Case(
+        "old data that has changed", "release/unkeep.sh", PUTBACK, MEMBER | OLD | OLD_SUMS | {f"{UNDONE_KEPT}/new": "x"}
+    ),
+    Case("the only remaining data", "release/unkeep.sh", PUTBACK, {"data/other": ""} | OLD | OLD_SUMS),
+    Case("half removed", "release/unkeep.sh", PUTBACK, MEMBER | {f"{UNDONE_KEPT}.part/snap/db": "old"}),
     Case(
         "named after another run",
         "release/unkeep.sh",
@@ -99,61 +101,70 @@ CASES = [
         MEMBER | OLD | OLD_SUMS,
     ),
     Case(
-        "its copies",
+        "the run's copies",
         "release/remove.sh",
-        {"undone": UNDONE, "paths": (*(f"ROOT/{path}" for path in (*list(STAGED)[:2], ITS_KEPT)),)},
+        {"undone": UNDONE, "paths": (*(f"ROOT/{path}" for path in (*list(STAGED)[:2], UNDONE_KEPT)),)},
         STAGED | OLD,
     ),
-    Case("not its copy", "release/remove.sh", {"undone": UNDONE, "paths": (f"ROOT/{ITS_FOLDER}/safety.db",)}, STAGED),
+    Case(
+        "not a copy that the run made",
+        "release/remove.sh",
+        {"undone": UNDONE, "paths": (f"ROOT/{UNDONE_DIR}/safety.db",)},
+        STAGED,
+    ),
     Case("nothing started", "commit/is_unstarted.sh", UNSTARTED, SCHEDULED),
-    Case("started", "commit/is_unstarted.sh", UNSTARTED, {f"{ITS_FOLDER}/steps/start.lift/1-x/started": "1 2 3 4\n"}),
+    Case("started", "commit/is_unstarted.sh", UNSTARTED, {f"{UNDONE_DIR}/steps/start.lift/1-x/started": "1 2 3 4\n"}),
     Case("untouched", "commit/is_untouched.sh", UNTOUCHED, MEMBER),
     Case("set aside", "commit/is_untouched.sh", UNTOUCHED, MEMBER | OLD),
     Case("scheduled", "commit/is_untouched.sh", UNTOUCHED, MEMBER | ARMED),
     Case("unchanged", "keep/is_unchanged.sh", UNCHANGED, OLD | OLD_SUMS),
-    Case("changed", "keep/is_unchanged.sh", UNCHANGED, OLD | OLD_SUMS | {f"{ITS_KEPT}/snap/db": "x"}),
+    Case("changed", "keep/is_unchanged.sh", UNCHANGED, OLD | OLD_SUMS | {f"{UNDONE_KEPT}/snap/db": "x"}),
     Case("gone", "keep/is_unchanged.sh", UNCHANGED, OLD_SUMS),
-    Case("its list is gone", "keep/is_unchanged.sh", UNCHANGED, OLD),
+    Case("the checksum list is gone", "keep/is_unchanged.sh", UNCHANGED, OLD),
     Case("back", "commit/is_returned.sh", RETURNED, MEMBER | IS_BACK),
     Case("not back", "commit/is_returned.sh", RETURNED, MEMBER),
     Case("back, and scheduled", "commit/is_returned.sh", RETURNED, MEMBER | IS_BACK | ARMED),
     Case("back, and gone", "commit/is_returned.sh", RETURNED, {"data/other": ""} | IS_BACK),
-    Case("none had, none is", "commit/is_returned.sh", RETURNED, {f"{FOLDER}/returned": "none\n"}),
-    Case("none had, one is", "commit/is_returned.sh", RETURNED, MEMBER | {f"{FOLDER}/returned": "none\n"}),
+    Case("no old data, and no member", "commit/is_returned.sh", RETURNED, {f"{FOLDER}/returned": "none\n"}),
+    Case(
+        "no old data, but a member exists", "commit/is_returned.sh", RETURNED, MEMBER | {f"{FOLDER}/returned": "none\n"}
+    ),
 ]
 
-WHAT_RUNS_LEAVE = {
+LEFTOVERS = {
     "nothing": MEMBER,
-    "all": MEMBER | OLD | IS_KEPT | STAGED | ASIDE | {f"{ITS_FOLDER}/claim.released": "x"},
-    "a copy that died": MEMBER | {f"{ITS_KEPT}.part/snap/db": "o"},
+    "all": MEMBER | OLD | IS_KEPT | STAGED | ASIDE | {f"{UNDONE_DIR}/claim.released": "x"},
+    "a copy that died": MEMBER | {f"{UNDONE_KEPT}.part/snap/db": "o"},
     "set aside twice": MEMBER | ASIDE | {f"data/restore.db.kr-{UNDONE}-{RUN}": "x"},
     "a disk that is not mounted": IS_KEPT,
-    "no old data": {f"{ITS_FOLDER}/kept": "none\n"},
+    "no old data": {f"{UNDONE_DIR}/kept": "none\n"},
 }
 
 
-@pytest.mark.parametrize("left", WHAT_RUNS_LEAVE)
-def test_simulated_look_reports_leftovers_as_its_script(left: str, tmp_path: Path) -> None:
+@pytest.mark.parametrize("left", LEFTOVERS)
+def test_simulated_probe_reports_same_leftovers_as_real_script(left: str, tmp_path: Path) -> None:
     values: Given = {
         "state": f"{tmp_path}/state",
         "run": UNDONE,
         "data": f"{tmp_path}/data",
         "member": f"{tmp_path}/data/member",
-        "kept": f"{tmp_path}/{ITS_KEPT}",
+        "kept": f"{tmp_path}/{UNDONE_KEPT}",
     }
-    files = WHAT_RUNS_LEAVE[left]
+    files = LEFTOVERS[left]
     facts = parse_facts("".join(f"{line}\n" for line in simulate("observe/leftovers.sh", values, files, tmp_path).said))
-    assert told(facts) == told(parse_facts(run("observe/leftovers.sh", values, files, tmp_path).stdout))
+    assert without_sizes(facts) == without_sizes(
+        parse_facts(run("observe/leftovers.sh", values, files, tmp_path).stdout)
+    )
 
 
-def told(facts: dict[str, str]) -> dict[str, list[str]]:
-    """Return the facts without empty ones and without sizes: a simulated size means nothing."""
+def without_sizes(facts: dict[str, str]) -> dict[str, list[str]]:
+    """Return the non-empty facts without file sizes, which are meaningless in the simulation."""
     lines = {name: sorted(line.rpartition("\t")[2] for line in value.splitlines()) for name, value in facts.items()}
-    return {name: found for name, found in lines.items() if found}
+    return {name: values for name, values in lines.items() if values}
 
 
 @pytest.mark.parametrize("case", CASES, ids=lambda case: f"{case.script}: {case.name}")
-def test_simulated_act_has_effect_of_its_script(case: Case, tmp_path: Path) -> None:
+def test_simulated_script_matches_real_script(case: Case, tmp_path: Path) -> None:
     files = {path: text.replace("ROOT", str(tmp_path)) for path, text in case.files.items()}
     values = placed_in(case.values, tmp_path)
     assert simulated(case.script, values, files, tmp_path) == real(case.script, values, files, tmp_path)

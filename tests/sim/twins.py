@@ -1,4 +1,4 @@
-"""Run a simulated program and the real script of its name on hosts with the same files."""
+"""Run a simulated script and the real script of the same name on hosts with identical files."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ HOSTS = {"etc/hosts": "127.0.0.1\tlocalhost\n"}
 
 @dataclass(frozen=True)
 class Case:
-    """One run of a script. ROOT in values and texts is the host's folder."""
+    """One run of a script. ROOT in values and file contents stands for the host's root directory."""
 
     name: str
     script: str
@@ -50,12 +50,15 @@ class Case:
 
 
 def placed_in(values: Given, root: Path) -> Given:
-    """Return the values with ROOT replaced by the host's folder."""
+    """Return the values with ROOT replaced by the host's root directory."""
 
-    def placed(value: str) -> str:
+    def substitute(value: str) -> str:
         return value.replace("ROOT", str(root))
 
-    return {name: placed(it) if isinstance(it, str) else tuple(map(placed, it)) for name, it in values.items()}
+    return {
+        name: substitute(value) if isinstance(value, str) else tuple(map(substitute, value))
+        for name, value in values.items()
+    }
 
 
 def sha256_of(text: str) -> str:
@@ -65,10 +68,12 @@ def sha256_of(text: str) -> str:
 
 
 def real(script: str, values: Given, files: Files, root: Path) -> tuple[int, Files]:
-    ended = run(script, values, files, root)
-    found = {str(path.relative_to(root)): path.read_text() for path in root.rglob("*") if path.is_file()}
-    ours = {f"{FOLDER}/run", "calls", "programs/systemctl", "programs/kublr"}
-    return ended.returncode, comparable({path: text for path, text in found.items() if path not in ours})
+    process = run(script, values, files, root)
+    host_files = {str(path.relative_to(root)): path.read_text() for path in root.rglob("*") if path.is_file()}
+    harness_files = {f"{FOLDER}/run", "calls", "programs/systemctl", "programs/kublr"}
+    return process.returncode, comparable(
+        {path: text for path, text in host_files.items() if path not in harness_files}
+    )
 
 
 def run(script: str, values: Given, files: Files, root: Path) -> CompletedProcess[str]:
@@ -83,13 +88,13 @@ def run(script: str, values: Given, files: Files, root: Path) -> CompletedProces
 
 
 def simulated(script: str, values: Given, files: Files, root: Path) -> tuple[int, Files]:
-    ended = simulate(script, values, files, root)
-    return ended.code, comparable(ended.files)
+    result = simulate(script, values, files, root)
+    return result.code, comparable(result.files)
 
 
 @dataclass(frozen=True)
 class Simulated:
-    """The exit status of a program, its output, and the host's files afterwards."""
+    """The exit status of a simulated script, its output, and the host's files afterwards."""
 
     code: int
     said: list[str]
@@ -97,7 +102,7 @@ class Simulated:
 
 
 def simulate(script: str, values: Given, files: Files, root: Path) -> Simulated:
-    async def run() -> Simulated:
+    async def main() -> Simulated:
         world = make_world()
         host = world.masters[0]
         host.disk = host.acts.disk = Disk()
@@ -107,14 +112,14 @@ def simulate(script: str, values: Given, files: Files, root: Path) -> Simulated:
         command = Script(file=script, values=values).command(scripts()[script])
         call = Call(command.argv[1:], f"{root}/state", RUN, "1-a1b2", "a.step", values=command.values)
         code = await ALL[script](world, host, call)
-        found = {os.path.relpath(path, root): host.disk.read(path).decode() for path in host.disk.files}
-        return Simulated(code, call.said, found)
+        host_files = {os.path.relpath(path, root): host.disk.read(path).decode() for path in host.disk.files}
+        return Simulated(code, call.said, host_files)
 
-    return play(run())
+    return play(main())
 
 
 def comparable(files: Files) -> Files:
-    """Return the files without values that differ between moments: claim times and inode numbers."""
+    """Return the files without values that vary between runs: claim times and inode numbers."""
     return {path: _comparable(path.rpartition("/")[2], text) for path, text in files.items()}
 
 

@@ -1,4 +1,4 @@
-"""A restore without a fault, simulated once."""
+"""The baseline: a restore without faults, simulated once."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The programs that undo a run or remove its leftovers. Each does what the script of its name does."""
+"""The simulated scripts that undo a run or remove its leftovers. Each mirrors its real script."""
 
 from __future__ import annotations
 
@@ -116,10 +116,12 @@ def is_intact(host: SimHost, listing: str, kept: str) -> bool:
 async def remove(world: World, host: SimHost, call: Call) -> int:
     undone = call["undone"]
     for path in call.args:
-        endings = ("", ".part", ".staged", ".staged.part")
-        is_named = path.endswith(tuple(f".kr-{undone}{it}" for it in endings)) or f".kr-{undone}-" in path
-        own = f"{call.state}/{undone}"
-        if not (is_named or path.startswith((f"{own}/snapshot.db", f"{own}/files")) or path == f"{own}/etcdutl"):
+        suffixes = ("", ".part", ".staged", ".staged.part")
+        is_named = path.endswith(tuple(f".kr-{undone}{suffix}" for suffix in suffixes)) or f".kr-{undone}-" in path
+        run_dir = f"{call.state}/{undone}"
+        if not (
+            is_named or path.startswith((f"{run_dir}/snapshot.db", f"{run_dir}/files")) or path == f"{run_dir}/etcdutl"
+        ):
             call.say(f"refused: {path} is not named after run {undone}")
             return REFUSED
         await remove_all(host, path, call)
@@ -127,8 +129,8 @@ async def remove(world: World, host: SimHost, call: Call) -> int:
 
 
 async def remove_all(host: SimHost, path: str, call: Call) -> None:
-    """Remove file by file, so that an act that dies leaves a part of a folder."""
-    for file in [it for it in (path, *host.disk.below(path)) if host.disk.is_file(it)]:
+    """Remove files one at a time, so that an action that dies leaves a partial directory."""
+    for file in [entry for entry in (path, *host.disk.below(path)) if host.disk.is_file(entry)]:
         host.disk.remove(file)
         await call.work()
 

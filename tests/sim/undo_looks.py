@@ -1,4 +1,4 @@
-"""The programs that check a run that is undone, and its leftovers."""
+"""The simulated probes that check an undone run and its leftovers."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ SCHEDULES = ("restore.db", "command")
 
 
 async def observe(world: World, host: SimHost, call: Call) -> int:
-    """Print only the run that holds the host. The real script prints more; the simulation takes that from its views."""
+    """Print only the run that holds the host. The real script's other facts come from the simulator's fixed views."""
     call.say(fact("hostname", host.name))
     whose(host, call, call["state"])
     return 0
@@ -23,17 +23,17 @@ async def observe(world: World, host: SimHost, call: Call) -> int:
 
 async def made(world: World, host: SimHost, call: Call) -> int:
     state, run, data, kept = (call[name] for name in ("state", "run", "data", "kept"))
-    disk, own = host.disk, f"{state}/{run}"
-    if disk.text(f"{own}/kept") == "none":
+    disk, run_dir = host.disk, f"{state}/{run}"
+    if disk.text(f"{run_dir}/kept") == "none":
         call.say(fact("kept", "none\n"))
-    elif disk.is_file(f"{own}/kept") and disk.is_folder(kept):
+    elif disk.is_file(f"{run_dir}/kept") and disk.is_folder(kept):
         call.say(fact("kept", "whole\n"))
-    elif disk.is_file(f"{own}/kept") and not disk.is_folder(call["member"]):
+    elif disk.is_file(f"{run_dir}/kept") and not disk.is_folder(call["member"]):
         call.say(fact("missing", "yes\n"))
-    if disk.is_file(f"{own}/claim.released"):
+    if disk.is_file(f"{run_dir}/claim.released"):
         call.say(fact("released", "yes\n"))
-    parts = [path for path in disk.below(own) if path.startswith(f"{own}/snapshot.db.part.")]
-    paths = [f"{own}/snapshot.db", *parts, kept, f"{kept}.part", f"{data}/restore.db.kr-{run}", *call.args]
+    parts = [path for path in disk.below(run_dir) if path.startswith(f"{run_dir}/snapshot.db.part.")]
+    paths = [f"{run_dir}/snapshot.db", *parts, kept, f"{kept}.part", f"{data}/restore.db.kr-{run}", *call.args]
     call.say(fact("made", "".join(f"1\t{path}\n" for path in paths if disk.is_file(path) or disk.is_folder(path))))
     return 0
 
@@ -52,10 +52,10 @@ async def untouched(world: World, host: SimHost, call: Call) -> int:
     if host.disk.is_folder(kept):
         call.say(f"the old data is in {kept}")
         return 1
-    return _unscheduled(host, data, call)
+    return _check_unscheduled(host, data, call)
 
 
-def _unscheduled(host: SimHost, data: str, call: Call) -> int:
+def _check_unscheduled(host: SimHost, data: str, call: Call) -> int:
     for name in SCHEDULES:
         if host.disk.is_file(f"{data}/{name}"):
             call.say(f"{data}/{name} exists")
@@ -84,7 +84,7 @@ async def returned(world: World, host: SimHost, call: Call) -> int:
     if (listing != "none") != host.disk.is_folder(member):
         call.say(f"{member} is gone, or should not be there")
         return 1
-    return _unscheduled(host, data, call)
+    return _check_unscheduled(host, data, call)
 
 
 async def running(world: World, host: SimHost, call: Call) -> int:
@@ -97,16 +97,16 @@ async def running(world: World, host: SimHost, call: Call) -> int:
 async def agree(world: World, host: SimHost, call: Call) -> int:
     data, member = call["data"], call["member"]
     listing = f"{call['state']}/{call['run']}/returned"
-    said = _answers(world, host, host.etcd, call["hash_at"]) if host.etcd else {}
-    said["files"] = "".join(f"{host.disk.stat(path)}\n" for path in host.disk.below(member))
-    said["armed"] = "".join(f"{name}\n" for name in SCHEDULES if host.disk.is_file(f"{data}/{name}"))
+    facts = _member_facts(world, host, host.etcd, call["hash_at"]) if host.etcd else {}
+    facts["files"] = "".join(f"{host.disk.stat(path)}\n" for path in host.disk.below(member))
+    facts["armed"] = "".join(f"{name}\n" for name in SCHEDULES if host.disk.is_file(f"{data}/{name}"))
     if host.disk.is_file(listing):
-        said["returned"] = host.disk.text(listing)
-    call.said += [fact(name, value) for name, value in said.items()]
+        facts["returned"] = host.disk.text(listing)
+    call.said += [fact(name, value) for name, value in facts.items()]
     return 0
 
 
-def _answers(world: World, host: SimHost, etcd: History, hash_at: str) -> dict[str, str]:
+def _member_facts(world: World, host: SimHost, etcd: History, hash_at: str) -> dict[str, str]:
     if hash_at in ("", "0"):
         hashes = {"hashkv_now": hash_kv(etcd, 0), **({} if hash_at else hashkv_round(etcd))}
     else:

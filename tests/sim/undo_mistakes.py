@@ -1,4 +1,4 @@
-"""Deliberate mistakes in aborts, rollbacks and finishes, and in what must survive a power cut."""
+"""Mutations of abort, rollback and finish, and of the code that makes data survive a power cut."""
 
 from __future__ import annotations
 
@@ -44,22 +44,22 @@ from tests.sim.undoing import tell_undo
 from tests.sim.units import ALL
 from tests.sim.world import World
 
-# --- stories ----------------------------------------------------------------------------------------------
+# --- scenarios --------------------------------------------------------------------------------------------
 
 
-def restore_dies(what: str, fault: Fault = DONE) -> Faults:
-    """Return the fault for the restore's first call for that step."""
+def crash_restore_at(step_name: str, fault: Fault = DONE) -> Faults:
+    """Return a fault in the restore's first call to the given step."""
     calls = tell(most_laptops=1).calls
-    return {next(number for number, call in enumerate(calls) if call.what == what): fault}
+    return {next(number for number, call in enumerate(calls) if call.what == step_name): fault}
 
 
-def undone_at(kind: Kind, what: str, fault: Fault = DONE) -> Stories:
-    """Return one story: the laptop dies in that step of the restore, and nothing else fails."""
-    return lambda: iter([tell_undo(kind, restore_dies(what, fault), most_laptops=2)])
+def undone_at(kind: Kind, step_name: str, fault: Fault = DONE) -> Stories:
+    """Return one scenario, in which the laptop crashes in the given step of the restore and nothing else fails."""
+    return lambda: iter([tell_undo(kind, crash_restore_at(step_name, fault), most_laptops=2)])
 
 
 def finished_with_one_down() -> Iterator[Story]:
-    """Finish a run after somebody has stopped one master for good."""
+    """Finish a run after one master has been stopped permanently."""
 
     def stop(world: World) -> None:
         for unit in ALL:
@@ -68,26 +68,31 @@ def finished_with_one_down() -> Iterator[Story]:
     yield tell_undo("finish", {}, between=stop, most_laptops=1)
 
 
-def in_each_of(kind: Kind, *whats: str, fault: Fault) -> Stories:
-    """Return one story per call of the undo for one of these steps, with the fault in it, after a full restore."""
+def fault_in_each_undo_call(kind: Kind, *step_names: str, fault: Fault) -> Stories:
+    """Return one scenario per call of the undo to any of these steps, with the fault in that call.
 
-    def stories() -> Iterator[Story]:
+    The restore completes before the undo starts.
+    """
+
+    def scenarios() -> Iterator[Story]:
         for number, call in enumerate(tell_undo(kind, {}, most_laptops=1).calls):
-            if call.what in whats:
+            if call.what in step_names:
                 yield tell_undo(kind, {}, {number: fault}, most_laptops=4)
 
-    return stories
+    return scenarios
 
 
-def late_when_aborted() -> Iterator[Story]:
-    """Let an act of the restore begin while the abort already runs."""
-    for what in ("stop.hold", "stop.unit.kublr", KEEP):
+def late_action_during_abort() -> Iterator[Story]:
+    """Let an action of the restore start while the abort is already running."""
+    for step_name in ("stop.hold", "stop.unit.kublr", KEEP):
         for after_s in (1.0, 2.0, 3.0, 5.0):
-            yield tell_undo("abort", restore_dies(what, Fault(Fate.AFTER_SETTLE, after_s=after_s)), most_laptops=2)
+            yield tell_undo(
+                "abort", crash_restore_at(step_name, Fault(Fate.AFTER_SETTLE, after_s=after_s)), most_laptops=2
+            )
 
 
 def power_cuts_while_committed() -> Iterator[Story]:
-    """Reboot a master when the restore is scheduled there. The laptop dies at the same time."""
+    """Reboot a master just as the restore is scheduled on it, and crash the laptop at the same time."""
     calls = tell(most_laptops=1).calls
     for number, call in enumerate(calls):
         if call.what == "commit.schedule":
@@ -95,34 +100,34 @@ def power_cuts_while_committed() -> Iterator[Story]:
             yield tell({number - 3: Fault(Fate.REBOOTS, after_s=4.0), number: late}, most_laptops=4)
 
 
-def one_master_is_anothers() -> Iterator[Story]:
-    """Let a run's laptops die when it has released all masters but one. Another run begins; then resume the first."""
+def one_master_claimed_by_other_run() -> Iterator[Story]:
+    """Crash a run's laptops once all masters but one are released. Start another run, then resume the first."""
 
-    first_dies = restore_dies("release.claim")
+    first_dies = crash_restore_at("release.claim")
     resumed = [call.what for call in tell(first_dies, most_laptops=2).endings[1].line.calls]
     second_dies = {resumed.index("release.hosts"): DONE}
 
-    async def told() -> Story:
+    async def main() -> Story:
         world = make_world()
         world.live()
-        story = Story()
+        scenario = Story()
         await restore(world, make_plan(INVENTORY, RUN), first_dies)
         await asyncio.sleep(SILENCE_S)
         await resume(world, RUN, second_dies)
         await asyncio.sleep(SILENCE_S)
-        story.endings.append(await restore(world, make_plan(INVENTORY, OTHER_RUN)))
-        story.endings.append(await resume(world, RUN))
-        story.violations = list(world.witness.violations)
-        return story
+        scenario.endings.append(await restore(world, make_plan(INVENTORY, OTHER_RUN)))
+        scenario.endings.append(await resume(world, RUN))
+        scenario.violations = list(world.witness.violations)
+        return scenario
 
-    yield play(told())
-
-
-# --- mistakes ---------------------------------------------------------------------------------------------
+    yield play(main())
 
 
-def planned(kind: Kind, change: Callable[[Phases], None]) -> Callable[[Patch], None]:
-    """Make a mistake in the planner of that kind of undo."""
+# --- mutations --------------------------------------------------------------------------------------------
+
+
+def mutate_undo_plan(kind: Kind, change: Callable[[Phases], None]) -> Callable[[Patch], None]:
+    """Return a mutation of the planner for this kind of undo."""
     plan = undoing._PLANNERS[kind]
 
     def changed(undone: Undone) -> tuple[Phase, ...]:
@@ -133,24 +138,24 @@ def planned(kind: Kind, change: Callable[[Phases], None]) -> Callable[[Patch], N
     return lambda patch: patch.setitem(undoing._PLANNERS, kind, changed)
 
 
-def careless(step: Step) -> Step:
+def without_precondition(step: Step) -> Step:
     return step.model_copy(update={"requires": None})
 
 
 def start_each_as_it_is_swapped(phases: Phases) -> None:
     commit, start = phases[PhaseName.COMMIT], phases[PhaseName.START]
-    steps = (*commit.steps, *(careless(step) for step in start.steps))
+    steps = (*commit.steps, *(without_precondition(step) for step in start.steps))
     phases[PhaseName.COMMIT] = commit.model_copy(update={"steps": steps})
     phases[PhaseName.START] = start.model_copy(update={"steps": ()})
 
 
 def start_without(name: str) -> Callable[[Phases], None]:
-    """Leave out one step of the commit, and every check that it is done."""
+    """Leave out one step of the commit phase, and every check that the step is done."""
 
     def change(phases: Phases) -> None:
         start = phases[PhaseName.START]
         phases[PhaseName.COMMIT] = without(phases[PhaseName.COMMIT], name).model_copy(update={"barrier": None})
-        steps = tuple(careless(step) for step in start.steps)
+        steps = tuple(without_precondition(step) for step in start.steps)
         phases[PhaseName.START] = start.model_copy(update={"steps": steps, "barrier": None})
 
     return change
@@ -160,7 +165,7 @@ def finish_unproven(phases: Phases) -> None:
     phases[PhaseName.START] = phases[PhaseName.START].model_copy(update={"barrier": None})
 
 
-def fence_nobody(patch: Patch) -> None:
+def skip_fencing(patch: Patch) -> None:
     async def fence(undoing: Undoing) -> None: ...
 
     async def in_claim(host: SimHost, call: Call, undone: str) -> None: ...
@@ -174,7 +179,7 @@ def forget_restore_db(patch: Patch) -> None:
 
 
 def remove_in_place(patch: Patch) -> None:
-    """Remove the old data under its own name, as `release/unkeep.sh` once did."""
+    """Delete the old data under its own name, without renaming it first."""
 
     async def unkeep(world: World, host: SimHost, call: Call) -> int:
         kept, undone = call["kept"], call["undone"]
@@ -195,17 +200,18 @@ def rename_the_list_unflushed(patch: Patch) -> None:
     patch.setattr(Disk, "sync", lambda self, *paths: flush(self, *(path for path in paths if "/kept" not in path)))
 
 
-def believe_what_was_scheduled(phases: Phases) -> None:
+def skip_commit_checks(phases: Phases) -> None:
     commit = phases[PhaseName.COMMIT]
     steps = tuple(step.model_copy(update={"done_if": None}) for step in commit.steps)
     phases[PhaseName.COMMIT] = commit.model_copy(update={"steps": steps})
 
 
-def pass_the_lock_on(phases: Phases) -> None:
+def leak_lock_to_service(phases: Phases) -> None:
     start = phases[PhaseName.START]
     services = only(start, "start.services")
     leaking = {
-        it.id: it.model_copy(update={"act": it.act.model_copy(update={"leaves_daemon": False})}) for it in services
+        service.id: service.model_copy(update={"act": service.act.model_copy(update={"leaves_daemon": False})})
+        for service in services
     }
     steps = tuple(leaking.get(step.id, step) for step in start.steps)
     phases[PhaseName.START] = start.model_copy(update={"steps": steps})
@@ -214,26 +220,26 @@ def pass_the_lock_on(phases: Phases) -> None:
 def claim_a_majority(patch: Patch) -> None:
     steps, barrier = Coordinator._steps, Coordinator._barrier
 
-    async def most_steps(self: Coordinator, phase: Phase) -> None:
+    async def majority_steps(self: Coordinator, phase: Phase) -> None:
         if phase.name is not PhaseName.CLAIM:
             return await steps(self, phase)
-        ends = [end for step in phase.steps for end in await self._runner.run(step, phase=phase)]
-        if sum(end.ok for end in ends) <= len(ends) // 2:
-            raise failure_of(phase.name, [end for end in ends if not end.ok], self.plan.run)
+        results = [result for step in phase.steps for result in await self._runner.run(step, phase=phase)]
+        if sum(result.ok for result in results) <= len(results) // 2:
+            raise failure_of(phase.name, [result for result in results if not result.ok], self.plan.run)
         return None
 
-    async def most_barriers(self: Coordinator, phase: Phase, probe: Probe) -> None:
+    async def skip_claim_barrier(self: Coordinator, phase: Phase, probe: Probe) -> None:
         if phase.name is not PhaseName.CLAIM:
             await barrier(self, phase, probe)
 
-    patch.setattr(Coordinator, "_steps", most_steps)
-    patch.setattr(Coordinator, "_barrier", most_barriers)
+    patch.setattr(Coordinator, "_steps", majority_steps)
+    patch.setattr(Coordinator, "_barrier", skip_claim_barrier)
 
 
 HANGS = Fault(Fate.HANGS, for_s=30)
 
 
-def forget_the_hold(patch: Patch) -> None:
+def hide_held_masters(patch: Patch) -> None:
     patch.setattr(running, "still_down", lambda *_: {})
 
 
@@ -242,7 +248,7 @@ def always_resume(patch: Patch) -> None:
 
 
 def stuck_rollback() -> Iterator[Story]:
-    """Roll back to data that somebody has changed since it was kept: the run ends with every master held."""
+    """Roll back to data that was modified after it was set aside, so that the run fails with every master held."""
 
     async def begin(world: World) -> Ending:
         await restoring()(world)
@@ -253,45 +259,51 @@ def stuck_rollback() -> Iterator[Story]:
 
 
 UNDO_MISTAKES = {
-    "a failed run does not say what it holds": Mistake(
-        forget_the_hold, stuck_rollback, "without saying that it is held"
+    "a failed run does not report the held masters": Mistake(
+        hide_held_masters, stuck_rollback, "without reporting that the host is held"
     ),
     "next: is always resume": Mistake(
-        always_resume, lambda: iter([follow(ROLLBACK_WITHOUT_QUORUM)]), "following next: never ends"
+        always_resume, lambda: iter([follow(ROLLBACK_WITHOUT_QUORUM)]), "following next: never finishes"
     ),
     "a rollback starts each master as it gets its old data back": Mistake(
-        planned("rollback", start_each_as_it_is_swapped), in_each_of("rollback", "commit.swap", fault=HANGS), NOT_ALL
+        mutate_undo_plan("rollback", start_each_as_it_is_swapped),
+        fault_in_each_undo_call("rollback", "commit.swap", fault=HANGS),
+        NOT_ALL,
     ),
     "an abort starts what is still scheduled": Mistake(
-        planned("abort", start_without("commit.unschedule")),
+        mutate_undo_plan("abort", start_without("commit.unschedule")),
         undone_at("abort", "start.lift", fault=Fault(Fate.LOST)),
         "is not on its old data",
     ),
     "an abort starts on the copy of the old data": Mistake(
-        planned("abort", start_without("commit.putback")),
+        mutate_undo_plan("abort", start_without("commit.putback")),
         undone_at("abort", "commit.schedule"),
         "runs on a copy of its old data",
     ),
     "a finish removes before it proves": Mistake(
-        planned("finish", finish_unproven),
+        mutate_undo_plan("finish", finish_unproven),
         finished_with_one_down,
-        "has not seen all members agree",
+        "before all members agree",
     ),
-    "the run that is taken back is not fenced": Mistake(fence_nobody, late_when_aborted, "two runs are at work"),
+    "the undone run is not fenced": Mistake(skip_fencing, late_action_during_abort, "two runs are active at once"),
     "a rollback leaves restore.db where it is": Mistake(
         forget_restore_db, undone_at("rollback", "start.lift"), "restore.db exists"
     ),
-    "old data is removed where it lies": Mistake(
-        remove_in_place, in_each_of("finish", "release.unkeep", fault=DIED), "it has changed"
+    "old data is deleted without a rename": Mistake(
+        remove_in_place, fault_in_each_undo_call("finish", "release.unkeep", fault=DIED), "it has changed"
     ),
     "a rename comes before the flush": Mistake(
         rename_the_list_unflushed,
         in_each(KEEP, "keep/is_set_aside.sh", fault=REBOOTS),
         "the list of the old files is missing",
     ),
-    "what a power cut has taken is believed to be scheduled": Mistake(
-        replanned(believe_what_was_scheduled), power_cuts_while_committed, "is not that file"
+    "a restore.db lost in a power cut counts as scheduled": Mistake(
+        replanned(skip_commit_checks), power_cuts_while_committed, "is not that file"
     ),
-    "a majority of claims is enough": Mistake(claim_a_majority, one_master_is_anothers, "two runs are at work"),
-    "a service keeps the lock of the act that started it": Mistake(replanned(pass_the_lock_on), once(), "never ends"),
+    "a majority of claims is enough": Mistake(
+        claim_a_majority, one_master_claimed_by_other_run, "two runs are active at once"
+    ),
+    "a service inherits the lock of the action that started it": Mistake(
+        replanned(leak_lock_to_service), once(), "never finishes"
+    ),
 }

@@ -1,4 +1,4 @@
-"""Stories of a restore that is interrupted or done, and of its abort, rollback or finish, also interrupted."""
+"""Scenarios that abort, roll back or finish a restore. Both the restore and the undo may be interrupted."""
 
 from __future__ import annotations
 
@@ -24,42 +24,42 @@ MOST_LAPTOPS = 8
 
 @dataclass(slots=True)
 class _Operator:
-    """The operator who undoes the run and follows the errors. ``does`` is the kind of undo that he runs in the end."""
+    """An operator who undoes the run and follows the advice in errors. ``chosen`` is the undo that finally runs."""
 
     world: World
     wants: Kind
-    does: Kind | None = None
+    chosen: Kind | None = None
     undo: str = ""
     last: Ending | None = None
 
-    async def goes_on(self, faults: Faults) -> Ending:
-        """Run the undo, or resume it, from one more laptop."""
+    async def try_next_laptop(self, faults: Faults) -> Ending:
+        """Run or resume the undo from a new laptop."""
         if self.undo:
             answers = await gives_word(self.world, self.undo, self.last) if self.last else frozenset()
-            ending = await resume(self.world, self.undo, faults, answers)
+            session = await resume(self.world, self.undo, faults, answers)
         else:
-            self.does = self.wants
-            ending = await take_back(self.world, self.wants, RUN, faults)
-            self.undo = ending.run
-        self.last = ending
-        if ending.error:
-            await self._reads(ending.error, faults)
-        return ending
+            self.chosen = self.wants
+            session = await take_back(self.world, self.wants, RUN, faults)
+            self.undo = session.run
+        self.last = session
+        if session.error:
+            await self._follow_advice(session.error, faults)
+        return session
 
-    async def _reads(self, error: OrchestratorError, faults: Faults) -> None:
-        message, following = error.message, error.next_step.words[0] if error.next_step else ""
+    async def _follow_advice(self, error: OrchestratorError, faults: Faults) -> None:
+        message, suggested = error.message, error.next_step.words[0] if error.next_step else ""
         if never_began(error):
-            self.does, self.undo = None if not self.undo else self.does, ""
+            self.chosen, self.undo = None if not self.undo else self.chosen, ""
         elif " undone" in message:
             self.undo = message.rpartition(" ")[2]
-        elif (following == "rollback" or "`rollback`" in message) and not self.undo:
+        elif (suggested == "rollback" or "`rollback`" in message) and not self.undo:
             self.wants = "rollback"
-        elif following == "abort" and not self.undo:
+        elif suggested == "abort" and not self.undo:
             self.wants = "abort"
-        elif following == "resume" and not self.undo and self.wants == "finish":
-            ending = await resume(self.world, RUN)
-            while answers := await gives_word(self.world, RUN, ending):
-                ending = await resume(self.world, RUN, answers=answers)
+        elif suggested == "resume" and not self.undo and self.wants == "finish":
+            session = await resume(self.world, RUN)
+            while answers := await gives_word(self.world, RUN, session):
+                session = await resume(self.world, RUN, answers=answers)
 
 
 def tell_undo(
@@ -73,15 +73,17 @@ def tell_undo(
     most_laptops: int = MOST_LAPTOPS,
     late: frozenset[str] = frozenset(),
 ) -> Story:
-    """Run a story: the first laptop restores with the first faults, the others undo it with the other faults.
-    ``between`` is called between the first laptop and the second. Before the undo, a laptop goes on without the
-    masters in ``late``."""
+    """Run a scenario in which the first laptop restores with ``restore_faults`` and the others undo with ``faults``.
 
-    async def told() -> Story:
+    ``between`` is called between the first laptop and the second. Before the undo, one laptop continues the restore
+    without the masters in ``late``.
+    """
+
+    async def main() -> Story:
         world = make_world(vendor, inventory)
         world.live()
-        story, operator = Story(), _Operator(world, wants)
-        story.first = await restore(
+        scenario, operator = Story(), _Operator(world, wants)
+        scenario.first = await restore(
             world, make_plan(inventory, RUN, manual=world.masters[0].vendor.idle), restore_faults
         )
         if between:
@@ -93,65 +95,70 @@ def tell_undo(
             world.late = frozenset()
         for number in range(most_laptops):
             await asyncio.sleep(wait_s)
-            story.endings.append(await operator.goes_on(faults[number] if number < len(faults) else {}))
-            if story.is_done or operator.does is None:
+            scenario.endings.append(await operator.try_next_laptop(faults[number] if number < len(faults) else {}))
+            if scenario.is_done or operator.chosen is None:
                 break
-        await judge_undo(world, story, operator.does)
-        return story
+        await judge_undo(world, scenario, operator.chosen)
+        return scenario
 
-    return play(told())
+    return play(main())
 
 
-async def judge_undo(world: World, story: Story, did: Kind | None) -> None:
-    """Check the cluster after all late acts have ended, and again after a power cut."""
-    story.commands, story.did = world.witness.commands, did or "nothing"
-    if did and not story.is_done:
-        story.violations = [*world.witness.violations, f"{did} never ends: {story.endings[-1].error}"]
+async def judge_undo(world: World, scenario: Story, undo_kind: Kind | None) -> None:
+    """Check the cluster after all late actions have finished, and again after a power cut."""
+    scenario.commands, scenario.did = world.witness.commands, undo_kind or "nothing"
+    if undo_kind and not scenario.is_done:
+        scenario.violations = [*world.witness.violations, f"{undo_kind} never finishes: {scenario.endings[-1].error}"]
         return
     await asyncio.sleep(AFTERMATH_S)
-    there = [host for host in world.hosts.values() if host.name not in world.lost]
-    wrong = [it for host in there for it in (*left_stopped(host), *_left_over(host, did))]
-    wrong += _wrong_after(world, did)
-    wrong += _hooks_left(world, did)
-    wrong += await lose_power(world)
-    wrong += [f"after a power cut: {it}" for it in _wrong_after(world, did)]
-    story.violations = [*world.witness.violations, *wrong]
+    hosts = [host for host in world.hosts.values() if host.name not in world.lost]
+    violations = [problem for host in hosts for problem in (*left_stopped(host), *_check_leftovers(host, undo_kind))]
+    violations += _check_masters(world, undo_kind)
+    violations += _check_hooks_undone(world, undo_kind)
+    violations += await lose_power(world)
+    violations += [f"after a power cut: {problem}" for problem in _check_masters(world, undo_kind)]
+    scenario.violations = [*world.witness.violations, *violations]
 
 
-def _wrong_after(world: World, did: Kind | None) -> list[str]:
-    if did == "finish":
+def _check_masters(world: World, undo_kind: Kind | None) -> list[str]:
+    if undo_kind == "finish":
         return wrong_now(world)
-    wrong = []
+    violations = []
     for host in world.masters:
-        known = host.known()
-        if known is None or known.log != OLD or not known.extends(LIVE):
-            wrong.append(f"{host.name} is not on its old data")
+        history = host.known()
+        if history is None or history.log != OLD or not history.extends(LIVE):
+            violations.append(f"{host.name} is not on its old data")
         elif host.disk.inode(DB) != host.first_inode:
-            wrong.append(f"{host.name} runs on a copy of its old data")
-        wrong += serves(world, host) if len(world.masters) > len(world.lost) else ()
+            violations.append(f"{host.name} runs on a copy of its old data")
+        violations += serves(world, host) if len(world.masters) > len(world.lost) else ()
         if host.disk.is_file(ARMED):
-            wrong.append(f"{host.name}: restore.db is still armed")
-    return wrong
+            violations.append(f"{host.name}: restore.db is still armed")
+    return violations
 
 
-def _hooks_left(world: World, did: Kind | None) -> list[str]:
-    """Return the places where a hook ran and its undo did not succeed."""
+def _check_hooks_undone(world: World, undo_kind: Kind | None) -> list[str]:
+    """Return a violation for each location where a hook ran and its undo did not succeed."""
     ledger = world.witness.hooks
-    if not isinstance(ledger.policy, VolumesHook) or not ledger.policy.undo or did not in ("abort", "rollback"):
+    if not isinstance(ledger.policy, VolumesHook) or not ledger.policy.undo or undo_kind not in ("abort", "rollback"):
         return []
-    hook, back = ledger.policy.hook[0], ledger.policy.undo[0]
-    places = dict.fromkeys(it.where for it in ledger.ran if it.program == hook)
+    hook, undo_hook = ledger.policy.hook[0], ledger.policy.undo[0]
+    locations = dict.fromkeys(execution.where for execution in ledger.ran if execution.program == hook)
     if ledger.words - {RUN}:
         return []
-    return [f"{back} has not run on {it}" for it in places if not ledger.has_succeeded(back, it)]
+    return [
+        f"{undo_hook} has not run on {location}"
+        for location in locations
+        if not ledger.has_succeeded(undo_hook, location)
+    ]
 
 
-def _left_over(host: SimHost, did: Kind | None) -> list[str]:
-    """Return the files that an undo has left and that the operator does not need."""
-    if did != "finish":
-        paths = [f"{STATE}/{RUN}/snapshot.db"] if did == "abort" else []
+def _check_leftovers(host: SimHost, undo_kind: Kind | None) -> list[str]:
+    """Return a violation for each file that an undo has left and that the operator does not need."""
+    if undo_kind != "finish":
+        paths = [f"{STATE}/{RUN}/snapshot.db"] if undo_kind == "abort" else []
         return [f"{host.name}: {path} is left" for path in paths if host.disk.is_file(path)]
-    there = [path for path in host.disk.below(VOLUME) if f".kr-{RUN}" in path]
-    there = [path for path in there if f"/restore.db.kr-{RUN}-" not in path]  # may be foreign: `schedule.sh` keeps it
-    there += [path for path in host.disk.below(f"{STATE}/{RUN}") if "/snapshot.db" in path]
-    return [f"{host.name}: finish has left {path}" for path in there]
+    paths_left = [path for path in host.disk.below(VOLUME) if f".kr-{RUN}" in path]
+    # A restore.db with this suffix may belong to someone else, so `schedule.sh` keeps it.
+    paths_left = [path for path in paths_left if f"/restore.db.kr-{RUN}-" not in path]
+    paths_left += [path for path in host.disk.below(f"{STATE}/{RUN}") if "/snapshot.db" in path]
+    return [f"{host.name}: finish has left {path}" for path in paths_left]

@@ -12,7 +12,7 @@ ALL = (KUBLR, KUBELET, DOCKER, SOCKET)
 
 
 class Units:
-    """The active units of one host, and since when. A drop-in has an effect after it is loaded."""
+    """The active units of one host, with their start times. A drop-in takes effect only after a reload."""
 
     def __init__(self, disk: Disk) -> None:
         self._disk = disk
@@ -23,16 +23,16 @@ class Units:
         """Do what `systemctl daemon-reload` does."""
         self._conditions = {}
         for path in self._disk.below(FOLDER):
-            if found := re.search(r"^ConditionPathExists=!(.+)$", self._disk.text(path), re.MULTILINE):
-                self._conditions[path.removeprefix(f"{FOLDER}/").split(".d/")[0]] = found[1]
+            if condition := re.search(r"^ConditionPathExists=!(.+)$", self._disk.text(path), re.MULTILINE):
+                self._conditions[path.removeprefix(f"{FOLDER}/").split(".d/")[0]] = condition[1]
 
     def is_active(self, unit: str) -> bool:
         return unit in self.since
 
     def start(self, unit: str, now_s: float) -> None:
         """Start a unit. If its condition is not met, the unit stays down, without an error."""
-        unwanted = self._conditions.get(unit)
-        if unit not in self.since and not (unwanted and self._disk.is_file(unwanted)):
+        blocking_file = self._conditions.get(unit)
+        if unit not in self.since and not (blocking_file and self._disk.is_file(blocking_file)):
             self.since[unit] = now_s
 
     def stop(self, unit: str) -> None:
@@ -42,13 +42,13 @@ class Units:
         self.since.clear()
 
     def boot(self, now_s: float) -> None:
-        """Start all units. All are enabled: that is the worst case for units that must stay down."""
+        """Start all units. All are enabled, which is the worst case for units that must stay down."""
         self.reload()
         for unit in ALL:
             self.start(unit, now_s)
 
     def supervise(self, now_s: float, *, docker_is_asked_for: bool) -> None:
-        """Start stopped units again, as the agent does. The socket starts Docker when a client connects."""
+        """Restart stopped units, as the agent does. The socket starts Docker when a client connects."""
         if len(self.since) == len(ALL):
             return
         if self.is_active(KUBLR):

@@ -19,9 +19,12 @@ LEASE_S, EVENT_S, COMPACT_S = 10, 5, 300
 
 @dataclass(slots=True)
 class World:
-    """All hosts by name, and what happens between them. ``witness`` observes everything. ``sizes`` is the number of
-    members that a cluster lists, by its id, if it is not the number of masters. ``liar`` is a host that lies. The
-    operator's next command goes on without the masters in ``late`` for now."""
+    """All hosts by name, and the interactions between them.
+
+    ``checker`` checks the invariants. ``sizes`` maps a cluster id to its member count, where that differs from the
+    number of masters. ``byzantine`` is the host that gives false responses, if any. The operator's next command
+    continues without the masters in ``late``.
+    """
 
     inventory: Inventory
     hosts: dict[str, SimHost]
@@ -32,7 +35,7 @@ class World:
     lost: set[str] = field(default_factory=set)
     gone_workers: set[str] = field(default_factory=set)
     sizes: dict[str, int] = field(default_factory=dict)
-    liar: Liar | None = None
+    byzantine: Liar | None = None
     late: frozenset[str] = frozenset()
     _masters: list[SimHost] = field(init=False)
     _returned: list[SimHost] = field(default_factory=list)
@@ -44,11 +47,11 @@ class World:
 
     @property
     def masters(self) -> list[SimHost]:
-        """Return the masters that are not lost for good."""
+        """Return the masters that are not permanently lost."""
         return self._masters
 
     def lose(self, name: str) -> None:
-        """Lose a machine and its disk for good."""
+        """Lose a machine and its disk permanently."""
         self.lost.add(name)
         self._masters = [host for host in self._masters if host.name != name]
         self.hosts[name].destroy()
@@ -66,17 +69,21 @@ class World:
     # --- etcd -------------------------------------------------------------------------------------------
 
     def quorum(self) -> list[SimHost]:
-        """Return the members that form a cluster if enough of them run under one id, else an empty list."""
+        """Return the running members that form a quorum under one cluster id, or an empty list."""
         running: dict[str, list[SimHost]] = {}
         for host in (*self.masters, *self._returned):
             if host.is_up and (etcd := host.etcd):
                 running.setdefault(etcd.cluster_id, []).append(host)
-        everyone = len(self.masters) + len(self.lost)
-        serving = [them for name, them in running.items() if 2 * len(them) > self.sizes.get(name, everyone)]
+        master_count = len(self.masters) + len(self.lost)
+        serving = [
+            members
+            for cluster_id, members in running.items()
+            if 2 * len(members) > self.sizes.get(cluster_id, master_count)
+        ]
         if len(serving) > 1:
-            self.witness.accuse("two clusters of one history serve")
-        if any(len({host.log for host in them if not self.witness.distrusts(host.name)}) > 1 for them in serving):
-            self.witness.accuse("members of different histories are one cluster")
+            self.witness.accuse("two clusters serve at once")
+        if any(len({host.log for host in members if not self.witness.distrusts(host.name)}) > 1 for members in serving):
+            self.witness.accuse("members with different histories form one cluster")
         return next(iter(serving), [])
 
     def has_quorum(self, host: SimHost) -> bool:
@@ -87,9 +94,9 @@ class World:
 
     def _replicate(self, members: list[SimHost]) -> None:
         """Copy the longest log to the other members, even if its member is stale."""
-        known = [host.etcd for host in members if host.etcd]
-        newest = max(known, key=lambda history: history.revision)
-        if any(history.writes is not newest.writes for history in known):
+        histories = [host.etcd for host in members if host.etcd]
+        newest = max(histories, key=lambda history: history.revision)
+        if any(history.writes is not newest.writes for history in histories):
             self._apply(members, newest)
 
     def _apply(self, members: list[SimHost], newest: History) -> None:
@@ -128,18 +135,18 @@ class World:
         """Write and compact as the API servers do."""
         self._api_since_s = second if self._api_since_s is None else self._api_since_s
         if second % EVENT_S == 0:
-            beat = int(EPOCH.timestamp() + second)
+            renewed_at = int(EPOCH.timestamp() + second)
             alive = [host for host in self.workers if second % LEASE_S == 0 and host.units.is_active(KUBELET)]
-            self._write(members, [f"events/{second} x", *(f"leases/{host.name} {beat}" for host in alive)])
+            self._write(members, [f"events/{second} x", *(f"leases/{host.name} {renewed_at}" for host in alive)])
         if second > self._api_since_s and (second - self._api_since_s) % COMPACT_S == 0:
             self._compact(members)
 
     def live(self) -> None:
-        """Start the ticks, one per second. They continue as long as the event loop runs."""
+        """Start ticking once per second, for as long as the event loop runs."""
         loop = asyncio.get_running_loop()
 
-        def second() -> None:
+        def tick_and_reschedule() -> None:
             self.tick(loop.time())
-            loop.call_later(1, second)
+            loop.call_later(1, tick_and_reschedule)
 
-        loop.call_later(1, second)
+        loop.call_later(1, tick_and_reschedule)
