@@ -3,7 +3,7 @@ VENV_READY := .venv/.ready
 PUBLISH_READY := .venv/.publish-ready
 PIP := .venv/bin/python -m pip install --quiet --disable-pip-version-check
 PYTEST := .venv/bin/python -m pytest -q
-# asyncssh names the type whenever it is imported, and cryptography 51 warns.
+# asyncssh refers to a deprecated key type on import, which makes cryptography 51 warn.
 export PYTHONWARNINGS := ignore:DSA is deprecated
 # Without bytecode, each of hundreds of processes would compile the same modules again.
 unexport PYTHONDONTWRITEBYTECODE
@@ -59,11 +59,11 @@ $(PUBLISH_READY): $(VENV_READY)
 check: $(VENV_READY)
 	@$(MAKE) --no-print-directory --jobs=2 lint types unit
 
-# The integration tests wait much of the time, and the simulator never does.
+# The integration tests spend much of their time waiting, while the simulator is CPU-bound.
 test: check
 	@$(MAKE) --no-print-directory --jobs=2 integration sim shellcheck
 
-# Two cores carry one cluster at a time. Only the lab waits enough for other tests to run beside it.
+# Two cores can run one cluster at a time. Only the lab is idle enough for other tests to run in parallel.
 e2e: e2e-prepare
 	@$(MAKE) --no-print-directory $(PUBLISH_READY)
 	@$(MAKE) --no-print-directory --jobs=2 lab-test e2e-machine
@@ -94,7 +94,7 @@ integration: $(VENV_READY) programs
 e2e-prepare:
 	@sh tests/e2e/prepare.sh
 
-# The demo runs apart: probes in other tests would take its processes for their own host's.
+# The demo runs separately, because probes in other tests would mistake its processes for their own host's.
 e2e-machine: $(PUBLISH_READY)
 	$(PYTEST) -n 2 --dist loadfile -m 'e2e and not soak' --ignore tests/integration/demo tests/integration
 	$(PYTEST) -n 2 tests/integration/demo
@@ -119,7 +119,7 @@ test-versions: $(VENV_READY) programs
 # --- Maintenance ---
 
 .PHONY: constraints kubernetes-schema record-release release
-# Without pins, a new release of any package fails the tests of a commit that passed the day before.
+# Without pins, a new release of any package could fail the tests of a commit that passed the day before.
 constraints:
 	python3 -m venv .cache/newest
 	.cache/newest/bin/pip install --quiet --disable-pip-version-check '.[dev]'
@@ -129,11 +129,11 @@ constraints:
 record-release: $(VENV_READY)
 	.venv/bin/python -m tools.release
 
-# With Go and a Go module proxy.
+# Needs Go and a Go module proxy.
 kubernetes-schema: $(VENV_READY)
 	.venv/bin/python -m tools.schema
 
-# The same commit gives the same bytes. The .pex runs on Linux with this kind of processor, by each of these Pythons.
+# The build is reproducible. The .pex runs on Linux with this CPU architecture and any of these Python versions.
 PEX_PYTHONS := 11 12 13 14
 PEX_PLATFORMS = $(foreach minor,$(PEX_PYTHONS),--platform linux_$(shell uname -m)-cp-3.$(minor).0-cp3$(minor))
 release: export SOURCE_DATE_EPOCH = $(shell git log -1 --format=%ct)

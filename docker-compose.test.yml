@@ -1,7 +1,7 @@
-# The lab: three masters and two workers as machines of their own, with systemd, OpenSSH and Docker inside.
-# Started by tests/e2e/lab (make lab-up), which builds the images and puts keys, certificates and manifests into the hosts
-# before their first start. LAB names the project, the bridge and the containers, LAB_SUBNET the first three numbers of
-# the addresses, so that two labs can stand side by side. Format 2.4, for old docker-compose and new docker compose alike.
+# The lab: three masters and two workers, each a container with its own systemd, OpenSSH and Docker.
+# tests/e2e/lab (make lab-up) builds the images and copies keys, certificates and manifests into the hosts before their
+# first start. LAB names the project, the bridge and the containers, and LAB_SUBNET sets the first three octets of the
+# addresses, so that two labs can run side by side. Format 2.4 works with both docker-compose and docker compose.
 version: "2.4"
 
 x-node: &node

@@ -1,4 +1,4 @@
-"""Settings for all tiers."""
+"""Settings and fixtures for all test tiers."""
 
 import os
 import signal
@@ -12,14 +12,14 @@ from tests.support.screens import clock, printed  # noqa: F401 - fixtures
 
 pytest.register_assert_rewrite("tests.e2e.lab.scene")
 
-# A shell starts background processes with Ctrl-C ignored, and every program that a test starts would inherit that: if
-# `make test` itself runs in the background, a test that sends SIGINT would wait forever.
+# A shell starts background processes with SIGINT ignored, and every process that a test starts would inherit that. If
+# `make test` itself runs in the background, a test that sends SIGINT would then wait forever.
 signal.signal(signal.SIGINT, signal.default_int_handler)
 
 os.umask(0o022)  # tests compare the modes of files
 os.environ["PATH"] += f":/usr/sbin:/sbin:{Path(__file__).parents[1] / '.cache/programs/bin'}"
 
-# The same examples every time, however busy the machine is. `make fuzz` looks for new ones.
+# Use the same examples in every run, however busy the machine is. `make fuzz` searches for new ones.
 settings.register_profile(
     "steady", max_examples=50, deadline=None, derandomize=True, suppress_health_check=[HealthCheck.too_slow]
 )
@@ -33,7 +33,7 @@ def pytest_addoption(parser):
 
 @pytest.fixture(autouse=True)
 def _restore_environment():
-    """A command that runs in the test's own process may set variables."""
+    """Restore os.environ after each test, because a command that runs in-process may set variables."""
     with mock.patch.dict(os.environ):
         yield
 

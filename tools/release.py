@@ -1,6 +1,6 @@
-"""List what this build promises to keep, and record it: `make record-release`.
+"""`make record-release`: record this build's public interface and the hashes of its host scripts.
 
-Both lists only grow. `make check` fails if a recorded line is gone, or if something is not recorded yet.
+Both lists only grow. `make check` fails if a recorded line has disappeared, or if something is not recorded yet.
 """
 
 from __future__ import annotations
@@ -57,10 +57,10 @@ def command_lines(command: Any, path: str) -> Iterator[str]:
 
 
 def schema_lines(name: str, schema: dict[str, Any]) -> Iterator[str]:
-    """Yield the paths of a schema. An input may accept more types later; an output must keep exactly its own."""
+    """Yield the paths of a schema. An input may accept more types later; an output must keep exactly the same types."""
     types: dict[str, set[str]] = {}
     is_input = name in _WRITTEN_BY_USERS
-    for path, kind in _walk(schema, schema.get("$defs", {}), "", with_words=is_input):
+    for path, kind in _walk(schema, schema.get("$defs", {}), "", with_enum_values=is_input):
         if path and not path.startswith(".plan."):  # the keys below `plan` are those of `saved-plan`
             types.setdefault(path, set()).add(kind)
     for path, kinds in types.items():
@@ -70,7 +70,7 @@ def schema_lines(name: str, schema: dict[str, Any]) -> Iterator[str]:
             yield f"json {name} {path} {'|'.join(sorted(kinds))}"
 
 
-def _walk(node: Any, definitions: dict[str, Any], path: str, *, with_words: bool) -> Iterator[tuple[str, str]]:
+def _walk(node: Any, definitions: dict[str, Any], path: str, *, with_enum_values: bool) -> Iterator[tuple[str, str]]:
     if not isinstance(node, dict):
         return
     children = [(path, option) for option in (*node.get("anyOf", ()), *node.get("oneOf", ()))]
@@ -79,14 +79,14 @@ def _walk(node: Any, definitions: dict[str, Any], path: str, *, with_words: bool
     if "type" in node:
         kinds = node["type"]
         yield from ((path, kind) for kind in (kinds if isinstance(kinds, list) else [kinds]))
-    if with_words:
+    if with_enum_values:
         yield from ((path, f"={word}") for word in node.get("enum", ()))
     children += [(f"{path}.{key}", value) for key, value in node.get("properties", {}).items()]
     children += [(f"{path}.*", value) for value in node.get("patternProperties", {}).values()]
     children += [(f"{path}.*", node.get("additionalProperties")), (f"{path}[]", node.get("items"))]
     children += [(f"{path}[]", item) for item in node.get("prefixItems", ())]
     for child_path, child in children:
-        yield from _walk(child, definitions, child_path, with_words=with_words)
+        yield from _walk(child, definitions, child_path, with_enum_values=with_enum_values)
 
 
 def _subclasses(base: type) -> list[Any]:

@@ -1,7 +1,8 @@
-"""`make shellcheck`: shellcheck over what hosts run, rendered, with the values that each script's header lists.
+"""`make shellcheck`: check the rendered host scripts, with the variables that each script's header declares.
 
-A name that the header does not list is then an unassigned variable (SC2154), and one that the script does not use an
-unused one (SC2034). shellcheck sees each file alone, so `EXCLUDED` has what an include brings along.
+A variable that the header does not declare is reported as unassigned (SC2154), and a declared variable that the script
+does not use as unused (SC2034). shellcheck sees each file separately, so `EXCLUDED` lists the warnings that includes
+cause.
 """
 
 from __future__ import annotations
@@ -21,24 +22,27 @@ from orchestrator.distros import KUBLR
 from tests.support import builders
 
 ALWAYS = ("STATE", "RUN", "ATTEMPT", "STEP")
-"""What `act.sh` exports to every act."""
+"""The variables that `act.sh` exports to every action."""
 TOP: dict[str, tuple[str, ...]] = {"act.sh": (), "host.sh": (), "relay.sh": ("SC2154",)}
 TOP |= {f"by-hand/{name}.sh": ("SC2154",) for name in ("step", "check", "prepare", "guard")}
-"""The wrapper of an act, the functions of a shell and the programs of a runbook, with what is excluded in each: the
-caller of relay.sh's functions sets the variables that a function's first line names; a runbook has the rest."""
+"""The top-level scripts (action wrapper, shell functions, runbook scripts) and the warnings excluded in each.
+
+Their variables are set elsewhere: by the callers of relay.sh's functions, as each function's first line lists, or by
+the runbook.
+"""
 EXCLUDED = {
     "SC1007": "`a= b=` empties several variables",
     "SC2030": "a function in a subshell keeps its variables to itself on purpose",
     "SC2031": "as SC2030",
     "SC2119": "an included function may take arguments that this script does not give",
     "SC2120": "as SC2119",
-    "SC2174": "only the deepest folder of `mkdir -p -m` is ours",
+    "SC2174": "only the deepest directory of `mkdir -p -m` is ours",
     "SC2317": "an included function may have no caller in this script",
 }
 
 
 def with_values(text: str, *excluded: str) -> str:
-    """The script, preceded by lines that set what it is given."""
+    """Return the script, preceded by assignments to all its input variables."""
     header = parse_header(text)
     named = " ".join(f"{name}=value" for name in sorted(header.required | header.optional))
     given = " ".join(f"{name}=value" for name in ALWAYS)
@@ -58,19 +62,19 @@ def unit_scripts(templates: Mapping[str, str]) -> dict[str, str]:
 
 
 def main() -> int:
-    """The exit status of shellcheck."""
+    """Run shellcheck and return its exit status."""
     templates = read_templates()
-    with tempfile.TemporaryDirectory() as folder:
+    with tempfile.TemporaryDirectory() as directory:
         texts = {name: with_values(text) for name, text in Scripts(templates).items()}
         texts |= {name: with_values(templates[name], *TOP[name]) for name in TOP}
         texts |= unit_scripts(templates)
         for name, text in texts.items():
-            path = Path(folder) / name
+            path = Path(directory) / name
             path.parent.mkdir(parents=True, exist_ok=True)
             path.write_text(text, encoding="utf-8")
         options = ("--shell=dash", "--severity=warning", "--format=gcc")
         return subprocess.run(
-            [Path(sys.executable).with_name("shellcheck"), *options, *texts], cwd=folder, check=False
+            [Path(sys.executable).with_name("shellcheck"), *options, *texts], cwd=directory, check=False
         ).returncode
 
 

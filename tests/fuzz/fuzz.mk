@@ -1,5 +1,5 @@
-# Hostile bytes for the snapshot reader, then hostile words for the parsers of what hosts say, for as long as it is told
-# each; atheris is installed for this alone.
+# Fuzz the snapshot reader, then the parsers of host output, each for the given time. Only this target installs
+# atheris.
 SECONDS ?= 60
 FUZZ_READY := .venv/.fuzz-ready
 $(FUZZ_READY): $(VENV_READY)

@@ -1,7 +1,8 @@
-"""`python -m tests.fuzz.hosts [libFuzzer's options] FOLDER`: hostile words of hosts, guided by coverage.
+"""`python -m tests.fuzz.hosts [libFuzzer options] DIRECTORY`: coverage-guided fuzzing of the host output parsers.
 
-An input replaces a part of one fact of a real master. Its first bytes choose the fact, the part, and who reads it: one
-parser, or a distribution and then all checks. A finding is any error but the parser's own, more than 10 s, or 1 GB.
+An input replaces part of one fact recorded from a real master. Its first bytes select the fact, the part, and the
+target: either one parser, or a distribution followed by all checks. A finding is an error that the parser does not
+declare, a run longer than 10 s, or more than 1 GB of memory.
 """
 
 from __future__ import annotations
@@ -26,8 +27,8 @@ TO_THE_END = 0xFF
 
 
 def read(data: bytes) -> None:
-    target, which, start, cut = HEAD.unpack_from(data.ljust(HEAD.size))
-    fact = FACTS[which % len(FACTS)]
+    target, fact_index, start, cut = HEAD.unpack_from(data.ljust(HEAD.size))
+    fact = FACTS[fact_index % len(FACTS)]
     real = MASTER.get(fact, "")
     start %= len(real) + 1
     rest = "" if cut == TO_THE_END else real[start + cut % 16 :]
@@ -38,19 +39,19 @@ def read(data: bytes) -> None:
         checked(seen(tuple(DISTROS)[target % len(DISTROS)], MASTER | {fact: text}))
 
 
-def mutate(data: bytes, most: int, seed: int) -> bytes:
-    """Mutate with libFuzzer, or move the same words to another place: it rarely does that."""
-    chance = random.Random(seed)
-    return chance.randbytes(HEAD.size) + data[HEAD.size : most] if seed % 2 else bytes(atheris.Mutate(data, most))
+def mutate(data: bytes, max_size: int, seed: int) -> bytes:
+    """Mutate with libFuzzer, or keep the payload and randomize the header, which libFuzzer rarely does."""
+    rng = random.Random(seed)
+    return rng.randbytes(HEAD.size) + data[HEAD.size : max_size] if seed % 2 else bytes(atheris.Mutate(data, max_size))
 
 
-def write_seeds(folder: Path) -> None:
-    """Write inputs to start from: each hostile word for each parser, and in the middle of each fact."""
-    folder.mkdir(parents=True, exist_ok=True)
+def write_seeds(directory: Path) -> None:
+    """Write the seed corpus: each hostile string for each parser, and in the middle of each fact."""
+    directory.mkdir(parents=True, exist_ok=True)
     heads = [HEAD.pack(target, 0, 0, TO_THE_END) for target in range(len(TARGETS))]
-    heads += [HEAD.pack(0xFF, which, len(MASTER.get(fact, "")) // 2, 1) for which, fact in enumerate(FACTS)]
+    heads += [HEAD.pack(0xFF, fact_index, len(MASTER.get(fact, "")) // 2, 1) for fact_index, fact in enumerate(FACTS)]
     for number, (head, word) in enumerate(product(heads, WORDS)):
-        (folder / f"seed-{number}").write_bytes(head + word.encode())
+        (directory / f"seed-{number}").write_bytes(head + word.encode())
 
 
 if __name__ == "__main__":

@@ -1,7 +1,7 @@
-"""`python -m tests.fuzz.snapshots [libFuzzer's options] FOLDER...`: hostile snapshots, guided by coverage.
+"""`python -m tests.fuzz.snapshots [libFuzzer options] DIRECTORY...`: coverage-guided fuzzing of the snapshot reader.
 
-A finding is anything except an answer or one of the reader's own errors, more than 10 s for one file, or more than
-1 GB. libFuzzer prints executions, coverage and findings, and writes the bytes of a finding to a file `crash-...`.
+A finding is an error other than the reader's own, more than 10 s for one file, or more than 1 GB of memory. libFuzzer
+prints executions, coverage and findings, and writes the input of each finding to a file `crash-...`.
 """
 
 from __future__ import annotations
@@ -32,31 +32,31 @@ def read(data: bytes) -> None:
     verdict = verify(buffer)
     try:
         reader = ContentsReader()
-        found = read_snapshot(buffer, reader, KeyIndex(), allow_unhashed=True)
-        read_details(found.database, found.keys)
-        bumped(found.keys, 1000)
+        snapshot = read_snapshot(buffer, reader, KeyIndex(), allow_unhashed=True)
+        read_details(snapshot.database, snapshot.keys)
+        bumped(snapshot.keys, 1000)
         reader.result()
     except (SnapshotError, CorruptError):
         if verdict.is_whole:
-            raise RuntimeError("verify calls it whole, and it cannot be read") from None
+            raise RuntimeError("verify accepts the snapshot, but it cannot be read") from None
     else:
-        assert found.facts.key_entries >= found.facts.live_keys
+        assert snapshot.facts.key_entries >= snapshot.facts.live_keys
 
 
-def mutate(data: bytes, most: int, seed: int) -> bytes:
-    """Mutate with libFuzzer, then usually fix the checksums, which would otherwise hide everything after them."""
-    chance = random.Random(seed)
-    mutated = bytearray(atheris.Mutate(data, most))
-    if chance.random() < 0.8:
-        seal(mutated, chance)
-    return bytes(mutated[:most])
+def mutate(data: bytes, max_size: int, seed: int) -> bytes:
+    """Mutate with libFuzzer, then usually fix the checksums, so that the input reaches the code behind those checks."""
+    rng = random.Random(seed)
+    mutated = bytearray(atheris.Mutate(data, max_size))
+    if rng.random() < 0.8:
+        seal(mutated, rng)
+    return bytes(mutated[:max_size])
 
 
-def seal(data: bytearray, chance: random.Random) -> None:
+def seal(data: bytearray, rng: random.Random) -> None:
     for start in (16, PAGE + 16):
         if len(data) >= start + META_BYTES + 8:
             struct.pack_into("<Q", data, start + META_BYTES, _fnv1a(data[start : start + META_BYTES]))
-    if len(data) > TRAILER_BYTES and chance.random() < 0.5:
+    if len(data) > TRAILER_BYTES and rng.random() < 0.5:
         data[-TRAILER_BYTES:] = sha256(data[:-TRAILER_BYTES]).digest()
 
 

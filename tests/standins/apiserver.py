@@ -1,14 +1,14 @@
 #!/usr/bin/env python3
 """Stand-in for kube-apiserver, which Debian does not package.
 
-It listens with TLS, answers ``/readyz`` while etcd's quorum answers, stores Nodes and Leases in etcd as the
-protobuf that Kubernetes writes there, and writes one key per second. It remembers the newest revision that it has
-seen and the objects at it, like the real one's watch cache: if etcd's revision goes back (a restore without a
-restart of the API server), it continues to serve what it remembers and refuses every update with 409, until etcd's
-revision has passed the remembered one.
+It listens with TLS, reports ready on ``/readyz`` while etcd has a quorum, stores Nodes and Leases in etcd in
+Kubernetes' protobuf format, and writes one key per second. Like the real watch cache, it remembers the newest revision
+that it has seen and the objects at that revision. If etcd's revision goes back (a restore without a restart of the API
+server), it keeps serving the cached objects and refuses every update with 409, until etcd's revision has passed the
+cached one.
 
-It does not authenticate, authorise, list, watch, validate, compact, serve any other kind, or answer in JSON.
-Standard library only. Environment and switches: README.md beside this file.
+It does not authenticate, authorise, list, watch, validate, compact, serve any other kind, or respond in JSON. It uses
+only the standard library. README.md in this directory lists its environment variables and switches.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ ETCD_TIMEOUT_S = 3.0
 
 
 class UnavailableError(Exception):
-    """etcd did not answer: no process, no quorum, or an error."""
+    """etcd is not running, has no quorum, or returned an error."""
 
 
 class ConflictError(Exception):
@@ -81,12 +81,12 @@ class Etcd:
                 raise UnavailableError(str(error)) from error
         if response.status != 200:
             raise UnavailableError(body.decode(errors="replace").strip())
-        answer: dict[str, Any] = json.loads(body)
-        return answer
+        result: dict[str, Any] = json.loads(body)
+        return result
 
 
 class Cache:
-    """What this API server believes is in etcd."""
+    """The API server's cached view of etcd."""
 
     def __init__(self, etcd: Etcd) -> None:
         self._etcd = etcd
@@ -94,9 +94,9 @@ class Cache:
         self._objects: dict[str, tuple[bytes, int]] = {}  # key -> value and the revision that wrote it
         self._revision = 0
 
-    def _is_news(self, answer: dict[str, Any]) -> bool:
-        """Return False if etcd went back: then its answer is older than what is remembered."""
-        revision = int(answer["header"]["revision"])
+    def _advance_revision(self, result: dict[str, Any]) -> bool:
+        """Record the revision of etcd's response. Return False instead if it is older than the cached revision."""
+        revision = int(result["header"]["revision"])
         if revision < self._revision:
             log(f"etcd is at revision {revision}, behind the remembered {self._revision}: keeping the cache")
             return False
@@ -105,33 +105,33 @@ class Cache:
 
     def get(self, key: str) -> tuple[bytes, int] | None:
         """Return the object and its revision. Raises UnavailableError."""
-        with self._lock:  # held during the call, so that answers are processed in order
-            answer = self._etcd.call("range", {"key": encode(key.encode())})
-            if self._is_news(answer):
+        with self._lock:  # held during the call, so that responses are processed in order
+            result = self._etcd.call("range", {"key": encode(key.encode())})
+            if self._advance_revision(result):
                 self._objects.pop(key, None)
-                for pair in answer.get("kvs", ()):
+                for pair in result.get("kvs", ()):
                     self._objects[key] = base64.b64decode(pair["value"]), int(pair["mod_revision"])
             return self._objects.get(key)
 
     def update(self, key: str, value: bytes) -> None:
         """Replace the remembered object. Raises UnavailableError, or ConflictError if etcd has another one."""
         for _ in range(3):  # another API server may write the same object in between
-            known = self.get(key)
+            cached = self.get(key)
             name = encode(key.encode())
-            unchanged = {"key": name, "target": "MOD", "mod_revision": known[1] if known else 0}
+            unchanged = {"key": name, "target": "MOD", "mod_revision": cached[1] if cached else 0}
             put = {"request_put": {"key": name, "value": encode(value)}}
-            answer = self._etcd.call("txn", {"compare": [unchanged], "success": [put]})
-            if answer.get("succeeded"):
+            result = self._etcd.call("txn", {"compare": [unchanged], "success": [put]})
+            if result.get("succeeded"):
                 return
         raise ConflictError(key)
 
     def write(self, key: str, value: bytes) -> None:
         """Write without reading first, as for a new object. Raises UnavailableError."""
         with self._lock:
-            self._is_news(self._etcd.call("put", {"key": encode(key.encode()), "value": encode(value)}))
+            self._advance_revision(self._etcd.call("put", {"key": encode(key.encode()), "value": encode(value)}))
 
 
-def switch(key: str, default: str) -> str:
+def read_switch(key: str, default: str) -> str:
     conf = Path(os.environ.get("STANDIN_CONF", "/etc/kublr/standin.conf"))
     lines = conf.read_text().splitlines() if conf.exists() else []
     values = [line.partition("=")[2] for line in lines if line.startswith(f"{key}=")]
@@ -143,7 +143,7 @@ def write_events(cache: Cache, name: str) -> None:
     number = 0
     while True:
         time.sleep(1)
-        if switch("writes", "on") != "on":
+        if read_switch("writes", "on") != "on":
             continue
         event = f"{name}.{number % EVENTS_KEPT:04d}"
         number += 1
@@ -154,7 +154,7 @@ def write_events(cache: Cache, name: str) -> None:
             log(f"cannot write: {error}")
 
 
-def instant(text: str) -> datetime:
+def parse_time(text: str) -> datetime:
     return datetime.fromisoformat(text)
 
 
@@ -162,17 +162,17 @@ class Handler(BaseHTTPRequestHandler):
     cache: Cache
 
     def do_GET(self) -> None:
-        self._answer(self._get)
+        self._respond(self._get)
 
     def do_PUT(self) -> None:
-        self._answer(self._put)
+        self._respond(self._put)
 
     def log_message(self, *_: object) -> None:
         """Do not log requests."""
 
-    def _answer(self, act: Callable[[], tuple[int, bytes]]) -> None:
+    def _respond(self, handler: Callable[[], tuple[int, bytes]]) -> None:
         try:
-            status, body = act()
+            status, body = handler()
         except UnavailableError as error:
             status, body = 503, f"etcd: {error}\n".encode()
         except ConflictError as error:
@@ -192,20 +192,20 @@ class Handler(BaseHTTPRequestHandler):
             return 200, b"ok"
         for path, keys in ((NODES, NODE_KEYS), (LEASES, LEASE_KEYS)):
             if self.path.startswith(path):
-                known = self.cache.get(keys + self.path.removeprefix(path))
-                return (200, known[0]) if known else (404, b"not found\n")
+                cached = self.cache.get(keys + self.path.removeprefix(path))
+                return (200, cached[0]) if cached else (404, b"not found\n")
         return 404, b"not found\n"
 
     def _put(self) -> tuple[int, bytes]:
         body = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
         if self.path.startswith(LEASES):
             name, spec = self.path.removeprefix(LEASES), body["spec"]
-            value = kubernetes_objects.lease_bytes(name, spec["holderIdentity"], instant(spec["renewTime"]))
+            value = kubernetes_objects.lease_bytes(name, spec["holderIdentity"], parse_time(spec["renewTime"]))
             self.cache.update(LEASE_KEYS + name, value)
         elif self.path.startswith(NODES) and self.path.endswith("/status"):
             name = self.path.removeprefix(NODES).removesuffix("/status")
             ready = next(c for c in body["status"]["conditions"] if c["type"] == "Ready")
-            heartbeat = instant(ready["lastHeartbeatTime"])
+            heartbeat = parse_time(ready["lastHeartbeatTime"])
             is_ready, address = ready["status"] == "True", self.client_address[0]
             value = kubernetes_objects.node_bytes(name, is_ready, heartbeat, address=address)
             self.cache.update(NODE_KEYS + name, value)
@@ -215,7 +215,7 @@ class Handler(BaseHTTPRequestHandler):
 
 
 class Server(ThreadingHTTPServer):
-    """A server whose TLS handshake is in the request's thread, so that a silent client blocks nobody else."""
+    """A server that does the TLS handshake in the request's thread, so that a stalled client blocks no other."""
 
     daemon_threads = True
 
@@ -233,19 +233,19 @@ class Server(ThreadingHTTPServer):
 
 
 def main() -> None:
-    # A signal without a handler does not end the first process of a container.
+    # PID 1 of a container ignores signals for which it has no handler.
     signal.signal(signal.SIGTERM, lambda *_: os._exit(0))
     environment = os.environ
-    to_etcd = ssl.create_default_context(cafile=environment["ETCDCTL_CACERT"])
-    to_etcd.load_cert_chain(environment["ETCDCTL_CERT"], environment["ETCDCTL_KEY"])
-    serving = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-    serving.load_cert_chain(environment["APISERVER_CERT"], environment["APISERVER_KEY"])
+    etcd_context = ssl.create_default_context(cafile=environment["ETCDCTL_CACERT"])
+    etcd_context.load_cert_chain(environment["ETCDCTL_CERT"], environment["ETCDCTL_KEY"])
+    server_context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    server_context.load_cert_chain(environment["APISERVER_CERT"], environment["APISERVER_KEY"])
     host, _, port = environment.get("APISERVER_LISTEN", "0.0.0.0:6443").rpartition(":")
     name = environment.get("APISERVER_NAME", os.uname().nodename)
-    Handler.cache = Cache(Etcd(environment["ETCDCTL_ENDPOINTS"], to_etcd))
+    Handler.cache = Cache(Etcd(environment["ETCDCTL_ENDPOINTS"], etcd_context))
     threading.Thread(target=write_events, args=(Handler.cache, name), daemon=True).start()
     log(f"serving on {host}:{port}")
-    Server((host, int(port)), serving).serve_forever()
+    Server((host, int(port)), server_context).serve_forever()
 
 
 if __name__ == "__main__":

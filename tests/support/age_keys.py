@@ -1,4 +1,4 @@
-"""A key for age, and a small snapshot to encrypt."""
+"""An age key, and a small snapshot to encrypt with it."""
 
 from __future__ import annotations
 

@@ -1,8 +1,8 @@
-"""Builder of a bbolt file from its entries, with pages of any size.
+"""Build a bbolt file from its entries, with any page size.
 
-etcd uses the page size of the machine: 64 KiB on some arm64 and ppc64le machines, 4 KiB here.
+etcd uses the machine's page size: usually 4 KiB, but 64 KiB on some arm64 and ppc64le machines.
 
-Source: bbolt v1.4.3 internal/common/{page,meta,inode}.go. Without a list of free pages, like etcd's files.
+Source: bbolt v1.4.3 internal/common/{page,meta,inode}.go. Like etcd's files, the result has no freelist.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ MAGIC, VERSION, NO_FREELIST = 0xED0CDAED, 2, 0xFFFF_FFFF_FFFF_FFFF
 
 
 class BboltFile:
-    """A file under construction: pages are appended from page 2 on; ``seal`` puts the metas before them."""
+    """A file under construction. Pages are appended from page 2 on, and ``seal`` prepends the two meta pages."""
 
     def __init__(self, page_size: int) -> None:
         self._page_size = page_size
@@ -27,7 +27,7 @@ class BboltFile:
         self._next = 2
 
     def add_tree(self, entries: Entries, flags: int = 0) -> int:
-        """Add a B+tree of the sorted entries; return the id of its top page."""
+        """Add a B+tree of the sorted entries, and return the id of its root page."""
         leaves = list(self._chunks(entries))
         level = [(chunk[0][0] if chunk else b"", self._add(LEAF, _leaf(chunk, flags), len(chunk))) for chunk in leaves]
         while len(level) > 1:
@@ -40,13 +40,13 @@ class BboltFile:
         return b"".join((*metas, *self._pages))
 
     def _chunks(self, entries: Entries) -> Iterator[Entries]:
-        """Yield as many entries as fit on a page; at least two, as in bbolt, or the rest."""
-        room, chunk = self._page_size - HEADER.size, list[tuple[bytes, bytes]]()
+        """Split the entries into pages. As in bbolt, every page but the last gets at least two entries."""
+        free_bytes, chunk = self._page_size - HEADER.size, list[tuple[bytes, bytes]]()
         for key, value in entries:
-            room -= ELEMENT_BYTES + len(key) + len(value)
-            if room < 0 and len(chunk) >= 2:
+            free_bytes -= ELEMENT_BYTES + len(key) + len(value)
+            if free_bytes < 0 and len(chunk) >= 2:
                 yield chunk
-                room, chunk = self._page_size - HEADER.size - ELEMENT_BYTES - len(key) - len(value), []
+                free_bytes, chunk = self._page_size - HEADER.size - ELEMENT_BYTES - len(key) - len(value), []
             chunk.append((key, value))
         yield chunk
 
@@ -66,8 +66,8 @@ class BboltFile:
 def build_file(buckets: Mapping[bytes, Entries], page_size: int) -> bytes:
     """Return a whole file with these top-level buckets, each with its own pages."""
     file = BboltFile(page_size)
-    tops = [(name, struct.pack("<QQ", file.add_tree(entries), 0)) for name, entries in sorted(buckets.items())]
-    return file.seal(file.add_tree(tops, BUCKET))
+    roots = [(name, struct.pack("<QQ", file.add_tree(entries), 0)) for name, entries in sorted(buckets.items())]
+    return file.seal(file.add_tree(roots, BUCKET))
 
 
 def _leaf(entries: Entries, flags: int) -> bytes:

@@ -1,4 +1,4 @@
-"""Debian's Chromium without a window: what a page looks like, and what it says."""
+"""Render pages with Debian's headless Chromium."""
 
 from __future__ import annotations
 
@@ -10,13 +10,13 @@ WITHIN_S = 300
 
 
 def chromium(page: Path, *options: str) -> subprocess.CompletedProcess[str]:
-    """Open a page of this machine. Its console and errors are on standard error."""
+    """Open a local file in Chromium. The page's console messages and errors go to stderr."""
     with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as profile:
         return subprocess.run(
             [
                 "chromium",
                 "--headless",
-                "--no-sandbox",  # root and containers have none
+                "--no-sandbox",  # the sandbox is unavailable to root and in containers
                 "--disable-gpu",
                 "--hide-scrollbars",
                 "--enable-logging=stderr",

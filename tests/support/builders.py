@@ -1,7 +1,7 @@
-"""Values that tests of the core build upon: a cluster as declared, as observed, and the plan made from both.
+"""Builders for tests of the core: an inventory, the facts observed on its hosts, and the plan made from both.
 
-The plan comes from the product's own planner and templates. Every builder gives an ordinary case; a test changes
-what it is about with keyword arguments, ``dataclasses.replace`` or ``model_copy``.
+The plan comes from the product's own planner and templates. Every builder returns an ordinary case; a test changes the
+values that it cares about with keyword arguments, ``dataclasses.replace`` or ``model_copy``.
 """
 
 from __future__ import annotations
@@ -49,7 +49,7 @@ def inventory(
     restart: Restart = Restart.REBOOT,
     batch: int | str = 1,
 ) -> Inventory:
-    """A Kublr cluster `prod-1` of masters master-1... and workers worker-1..."""
+    """Return a Kublr cluster `prod-1` with hosts named master-N and worker-N."""
     return Inventory(
         format=1,
         cluster="prod-1",
@@ -71,9 +71,9 @@ PODS = tuple(StaticPod(f"/etc/kubernetes/manifests/{part}.yaml", part) for part 
 
 
 def masters(count: int = 3, *, resolving: bool = True, quorum: bool = False) -> dict[str, MasterView]:
-    """What as many masters show: all well, etcd down unless ``quorum``.
+    """Return the facts of ``count`` healthy masters, whose etcd is down unless ``quorum`` is set.
 
-    Not ``resolving``, the peers' names lead nowhere, so that the plan has to add them to the hosts files.
+    If ``resolving`` is false, the peers' names do not resolve, so the plan has to add them to the hosts files.
     """
     addresses = {f"etcd{index}.kublr.local": f"10.20.0.{11 + index}" for index in range(count)}
     cluster = {f"etcd{index}": f"https://etcd{index}.kublr.local:2380" for index in range(count)}
@@ -114,7 +114,10 @@ def masters(count: int = 3, *, resolving: bool = True, quorum: bool = False) -> 
 
 
 def self_contained(view: MasterView, *etcd_servers: str, api_server: str = "https://127.0.0.1:6443") -> MasterView:
-    """The view of a master whose API server uses its own member, or these, and whose controllers use that server."""
+    """Return the facts with an API server that uses ``etcd_servers`` and controllers that use ``api_server``.
+
+    By default, both point at the master itself.
+    """
     path = "/etc/kubernetes/controllers.conf"
     pods = tuple(replace(pod, flags=(("kubeconfig", path),)) for pod in view.pods)
     servers = etcd_servers or ("https://127.0.0.1:2379",)
@@ -122,7 +125,7 @@ def self_contained(view: MasterView, *etcd_servers: str, api_server: str = "http
 
 
 def altered(view: MasterView, **changes: object) -> MasterView:
-    """The view with other values; a keyword is a field of the view, or of the one part that has it."""
+    """Return a copy with changed fields. Each keyword names a field of the view or of exactly one of its parts."""
     by_part: dict[str, dict[str, object]] = {}
     for name, value in changes.items():
         by_part.setdefault(_part_of(view, name), {})[name] = value
@@ -132,7 +135,7 @@ def altered(view: MasterView, **changes: object) -> MasterView:
 
 
 def _part_of(view: MasterView, name: str) -> str:
-    """Which part of a view has this field; empty for the view itself."""
+    """Return the name of the part that has this field, or "" if the view itself has it."""
     if name in {field.name for field in fields(view)}:
         return ""
     parts = [part for part in PARTS if name in {field.name for field in fields(getattr(view, part))}]
@@ -161,7 +164,7 @@ def _etcd(member: str, cluster: dict[str, str]) -> EtcdConfig:
 
 
 def snapshot_facts(members: int = 3, *, size_bytes: int = 432_013_344) -> SnapshotFacts:
-    """A whole snapshot of `prod-1`, of some 400 MB."""
+    """Return the facts of an intact snapshot of `prod-1`, about 400 MB in size."""
     return SnapshotFacts(
         size_bytes=size_bytes,
         sha256="9d1f6c0e" + "5a" * 28,
@@ -189,7 +192,7 @@ def snapshot_facts(members: int = 3, *, size_bytes: int = 432_013_344) -> Snapsh
 
 @cache
 def scripts() -> Scripts:
-    """The product's own scripts for hosts, by file name."""
+    """Return the product's host scripts, by file name."""
     return Scripts(read_templates())
 
 
@@ -203,13 +206,15 @@ def plan(
     origin: OnHost | None = None,
     bump: Bump | None = None,
 ) -> Plan:
-    """The restore of that cluster, planned by the product. Findings are the product's own, too."""
+    """Plan a restore of the cluster with the product's planner and checks."""
     cluster = cluster or inventory()
     views = views or masters(len(cluster.masters))
     snapshot = snapshot or snapshot_facts(len(cluster.masters))
     distro = KUBLR
-    way = strategy_of(strategy, snapshot, masters_of(cluster, views, RUN), distro, RUN, origin=origin, bump=bump)
-    phases = Restore(cluster, views, distro, way, RUN, LAPTOP).phases()
+    restore_strategy = strategy_of(
+        strategy, snapshot, masters_of(cluster, views, RUN), distro, RUN, origin=origin, bump=bump
+    )
+    phases = Restore(cluster, views, distro, restore_strategy, RUN, LAPTOP).phases()
     members = restored_members(cluster, views, strategy)
     return Plan(
         kind="restore",

@@ -12,4 +12,4 @@ TEXT = re.sub(r"^#.*\n", "", read(ROOT / "Containerfile"), flags=re.MULTILINE).r
 LINES = [tuple(line.split(None, 1)) for line in TEXT.splitlines() if line]
 
 
-RUNS = [rest for word, rest in LINES if word == "RUN"]
+RUNS = [arguments for instruction, arguments in LINES if instruction == "RUN"]

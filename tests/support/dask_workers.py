@@ -1,4 +1,4 @@
-"""A scheduler of Dask and workers on loopback, over TLS. Each worker has its own copy of the fleet's folder."""
+"""A Dask scheduler and workers on loopback, over TLS. Each worker has its own copy of the fleet's directory."""
 
 from __future__ import annotations
 
@@ -21,32 +21,32 @@ WITHIN_S = 60.0
 
 @dataclass(frozen=True, slots=True)
 class Scheduler:
-    """``environment`` has the settings of Dask for all its programs; ``workers`` are sessions."""
+    """A running scheduler. ``environment`` has Dask's settings; each worker process leads its own session."""
 
     address: str
     environment: dict[str, str]
     workers: tuple[subprocess.Popen[bytes], ...]
 
     def kill(self, number: int) -> None:
-        """End everything of a worker at once, as if its machine were gone."""
+        """Kill all processes of a worker at once, as if its machine had failed."""
         os.killpg(self.workers[number].pid, signal.SIGKILL)
 
 
 @contextmanager
 def dask_workers(
-    folder: Path, fleet: Path, zones: Sequence[str], environment: Mapping[str, str]
+    directory: Path, fleet: Path, zones: Sequence[str], environment: Mapping[str, str]
 ) -> Iterator[Scheduler]:
-    """A worker for each zone, which has one processor and reaches that zone."""
+    """Run a scheduler and one single-threaded worker for each zone."""
     address = f"tls://127.0.0.1:{free_ports(1)[0]}"
-    settings = {**environment, **_certificates(folder), "PYTHONWARNINGS": "ignore"}
-    settings |= {"DASK_CONFIG": str(folder / "config"), "DASK_TEMPORARY_DIRECTORY": str(folder / "scratch")}
-    started = [_start(folder, settings, "scheduler", "--host", address)]
+    settings = {**environment, **_certificates(directory), "PYTHONWARNINGS": "ignore"}
+    settings |= {"DASK_CONFIG": str(directory / "config"), "DASK_TEMPORARY_DIRECTORY": str(directory / "scratch")}
+    started = [_start(directory, settings, "scheduler", "--host", address)]
     try:
         for number, zone in enumerate(zones):
-            copy = folder / f"worker-{number}"
+            copy = directory / f"worker-{number}"
             shutil.copytree(fleet, copy, copy_function=os.link)
             started.append(_start(copy, settings, "worker", address, "--nthreads", "1", "--resources", f"{zone}=1"))
-        _wait_for(folder / "log", len(zones))
+        _wait_for(directory / "log", len(zones))
         yield Scheduler(address, settings, tuple(started[1:]))
     finally:
         for process in reversed(started):
@@ -55,24 +55,24 @@ def dask_workers(
             process.wait()
 
 
-def _start(folder: Path, settings: Mapping[str, str], *words: str) -> subprocess.Popen[bytes]:
-    argv = [sys.executable, "-m", "dask", *words, "--no-dashboard"]
-    with (folder / "log").open("wb") as log:
-        return subprocess.Popen(argv, cwd=folder, env=dict(settings), stdout=log, stderr=log, start_new_session=True)
+def _start(directory: Path, settings: Mapping[str, str], *arguments: str) -> subprocess.Popen[bytes]:
+    argv = [sys.executable, "-m", "dask", *arguments, "--no-dashboard"]
+    with (directory / "log").open("wb") as log:
+        return subprocess.Popen(argv, cwd=directory, env=dict(settings), stdout=log, stderr=log, start_new_session=True)
 
 
 def _wait_for(log: Path, workers: int) -> None:
-    until_s = time.monotonic() + WITHIN_S
+    deadline_s = time.monotonic() + WITHIN_S
     while log.read_text().count("Register worker") < workers:
-        assert time.monotonic() < until_s, log.read_text()
+        assert time.monotonic() < deadline_s, log.read_text()
         time.sleep(0.1)
 
 
-def _certificates(folder: Path) -> dict[str, str]:
-    authority, stem = Authority.new("authority"), folder / "dask"
-    (folder / "authority.crt").write_bytes(authority.pem)
-    authority.issue(stem, ["127.0.0.1"])
-    found = {"CA_FILE": str(folder / "authority.crt")}
+def _certificates(directory: Path) -> dict[str, str]:
+    ca, stem = Authority.new("authority"), directory / "dask"
+    (directory / "authority.crt").write_bytes(ca.pem)
+    ca.issue(stem, ["127.0.0.1"])
+    tls = {"CA_FILE": str(directory / "authority.crt")}
     for role in ("CLIENT", "SCHEDULER", "WORKER"):
-        found |= {f"{role}__CERT": f"{stem}.crt", f"{role}__KEY": f"{stem}.key"}
-    return {f"DASK_DISTRIBUTED__COMM__TLS__{name}": value for name, value in found.items()}
+        tls |= {f"{role}__CERT": f"{stem}.crt", f"{role}__KEY": f"{stem}.key"}
+    return {f"DASK_DISTRIBUTED__COMM__TLS__{name}": value for name, value in tls.items()}

@@ -1,4 +1,4 @@
-"""Clusters on paper: inventories, a backup of each, and the file that lists them."""
+"""A fleet that exists only as files: inventories, one backup per cluster, and the fleet file."""
 
 from __future__ import annotations
 
@@ -28,16 +28,16 @@ clusters:
 """
 
 
-def make_fleet(folder: Path, names: Iterable[str], snapshot: Path) -> Path:
+def make_fleet(directory: Path, names: Iterable[str], snapshot: Path) -> Path:
     """Write a fleet whose clusters all have the same backup; return its file."""
     for name in ("clusters", "backups"):
-        (folder / name).mkdir(parents=True)
-    (folder / "fleet.yml").write_text(_FLEET)
+        (directory / name).mkdir(parents=True)
+    (directory / "fleet.yml").write_text(_FLEET)
     with snapshot.open("rb") as file:
         sha256 = hashlib.file_digest(file, "sha256").hexdigest()
     for name in names:
-        (folder / "clusters" / f"{name}.yml").write_text(_INVENTORY.format(name=name))
-        backup = backup_of(folder, name)
+        (directory / "clusters" / f"{name}.yml").write_text(_INVENTORY.format(name=name))
+        backup = backup_of(directory, name)
         os.link(snapshot, backup)
         facts = ScheduledFacts(
             cluster=name,
@@ -51,9 +51,9 @@ def make_fleet(folder: Path, names: Iterable[str], snapshot: Path) -> Path:
             snapshot=FileFacts(size_bytes=snapshot.stat().st_size, sha256=sha256),
         )
         backup.with_suffix(".json").write_text(facts_text(facts))
-    return folder / "fleet.yml"
+    return directory / "fleet.yml"
 
 
-def backup_of(folder: Path, name: str) -> Path:
-    """The path of that cluster's backup."""
-    return folder / "backups" / f"{name_of(name, TAKEN_AT_UTC)}.db"
+def backup_of(directory: Path, name: str) -> Path:
+    """Return the path of the named cluster's backup."""
+    return directory / "backups" / f"{name_of(name, TAKEN_AT_UTC)}.db"

@@ -1,4 +1,4 @@
-"""Every parser of host output, and hostile words to feed them."""
+"""Discover every parser of host output, and provide hostile strings to feed them."""
 
 from __future__ import annotations
 
@@ -50,7 +50,7 @@ FILES = ("etcd/members.py", "etcd/ids.py", "etcd/kubernetes.py", "etcd/versions.
 
 
 OPERATORS = {"parse_location", "parse_destination", "parse_period", "parse_selector"}
-"""These parse what an operator types."""
+"""These functions parse the operator's input, not host output."""
 
 
 MASTER, HOST, PLAN, HONEST = recorded("master"), host(), builders.plan(), builders.masters(quorum=True)
@@ -73,7 +73,7 @@ WORDS = (
 
 @dataclass(frozen=True)
 class Parser:
-    """A function with the types of the parameters that a caller must give, and the facts that its module declares."""
+    """A parser function, the types of its required parameters, its declared errors, and its module's facts."""
 
     function: Callable[..., object]
     kinds: Mapping[str, object]
@@ -81,16 +81,16 @@ class Parser:
     facts: tuple[str, ...]
 
     def call(self, text: str) -> None:
-        """Call it with what a host says: alone and, if its module reads facts, as the value of each."""
-        for said in (text, facts_text(dict.fromkeys(self.facts, text))):
+        """Call the parser twice: with the raw text, and with the text as the value of each fact of its module."""
+        for output in (text, facts_text(dict.fromkeys(self.facts, text))):
             with contextlib.suppress(*self.errors):
-                self.function(**{name: MAKERS[kind](said) for name, kind in self.kinds.items()})
+                self.function(**{name: MAKERS[kind](output) for name, kind in self.kinds.items()})
 
 
 def one_in_three(text: str) -> dict[str, str]:
-    """The facts of a real host, of which every third is that text."""
+    """Return the facts of a real host, with every third value replaced by ``text``."""
     names = [*MASTER, *declared_facts()]
-    return {name: text if (len(text) + at) % 3 == 0 else MASTER.get(name, "") for at, name in enumerate(names)}
+    return {name: text if (len(text) + index) % 3 == 0 else MASTER.get(name, "") for index, name in enumerate(names)}
 
 
 MAKERS: dict[object, Callable[[str], object]] = {
@@ -116,7 +116,7 @@ MAKERS: dict[object, Callable[[str], object]] = {
 
 
 def modules() -> dict[str, ModuleType]:
-    files = [file for room in ROOMS for file in sorted((PACKAGE / room).glob("*.py"))]
+    files = [file for package in ROOMS for file in sorted((PACKAGE / package).glob("*.py"))]
     paths = [file.relative_to(PACKAGE).with_suffix("") for file in (*files, *map(PACKAGE.joinpath, FILES))]
     names = [".".join(path.parts) for path in paths]
     return {name: importlib.import_module(f"orchestrator.{name}") for name in names}
@@ -124,15 +124,15 @@ def modules() -> dict[str, ModuleType]:
 
 @cache
 def declared_facts() -> tuple[str, ...]:
-    """The names of all facts, with `0` for what a script fills in."""
+    """Return the names of all facts, with sample values such as `0` in place of wildcards."""
     return tuple(sorted({name for module in modules().values() for name in facts_of(module)}))
 
 
 @cache
 def known_errors() -> dict[str, type[Exception]]:
-    """All errors by name: a parser may pass on one that its own module does not import."""
-    found = (it for module in (builtins, *modules().values()) for it in vars(module).items())
-    return {name: it for name, it in found if isinstance(it, type) and issubclass(it, Exception)}
+    """Return all exception classes by name. A parser may propagate one that its own module does not import."""
+    members = (member for module in (builtins, *modules().values()) for member in vars(module).items())
+    return {name: value for name, value in members if isinstance(value, type) and issubclass(value, Exception)}
 
 
 def facts_of(module: ModuleType) -> tuple[str, ...]:
@@ -156,10 +156,16 @@ def described(function: Callable[..., object], module: ModuleType) -> Parser:
     hints = typing.get_type_hints(function)
     given_by_name = (inspect.Parameter.POSITIONAL_OR_KEYWORD, inspect.Parameter.KEYWORD_ONLY)
     parameters = inspect.signature(function).parameters.values()
-    needed = [it.name for it in parameters if it.default is it.empty and it.kind in given_by_name]
-    of_all = [text for it in vars(module).values() if "like all parsers here" in (text := str(it.__doc__))]
-    told = set(re.findall(r"[Rr]aises\s+`*(\w+)", " ".join((str(module.__doc__), str(function.__doc__), *of_all))))
-    errors = tuple(known for name, known in known_errors().items() if name in told)
+    needed = [
+        parameter.name
+        for parameter in parameters
+        if parameter.default is parameter.empty and parameter.kind in given_by_name
+    ]
+    shared_docs = [text for member in vars(module).values() if "like all parsers here" in (text := str(member.__doc__))]
+    documented = set(
+        re.findall(r"[Rr]aises\s+`*(\w+)", " ".join((str(module.__doc__), str(function.__doc__), *shared_docs)))
+    )
+    errors = tuple(known for name, known in known_errors().items() if name in documented)
     return Parser(function, {name: hints[name] for name in needed}, errors, facts_of(module))
 
 
@@ -167,7 +173,7 @@ PARSERS = parsers()
 
 
 def seen(distro: str, facts: dict[str, str]) -> dict[str, MasterView]:
-    """What a master with these facts and two honest ones show, read by that distribution."""
+    """Parse ``facts`` as master-1 with the given distribution, and return it together with two healthy masters."""
     reader = DISTROS[distro]
     view = reader.read_host(HOST, facts, 0.0)
     if reader.look_at_volume(HOST, view):
@@ -176,6 +182,6 @@ def seen(distro: str, facts: dict[str, str]) -> dict[str, MasterView]:
 
 
 def checked(views: Mapping[str, MasterView]) -> list[Finding]:
-    ways = (Method("aided"), Method("manual"))
+    methods = (Method("aided"), Method("manual"))
     cluster, snapshot = PLAN.inventory, PLAN.snapshot
-    return [finding for way in ways for finding in check_all(cluster, snapshot, views, frozenset(), way)]
+    return [finding for method in methods for finding in check_all(cluster, snapshot, views, frozenset(), method)]

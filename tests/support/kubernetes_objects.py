@@ -33,13 +33,13 @@ MISREAD = (
     ),
     *(".inf", "-.Inf", ".NaN", "12:30:45", "2020-1-1", "a\x85b", "a\u2028b", "a\nb\u2029c\x85", "\x1b[31m", "\ufeffa"),
 )
-"""Text that one reader of YAML or another takes for something else, unless it has quotes."""
+"""Strings that some YAML parsers misread unless they are quoted."""
 
 
 def lease_bytes(
     name: str, holder: str, renew_time: datetime, namespace: str = "kube-node-lease", uid: str = ""
 ) -> bytes:
-    """Return a Lease of coordination.k8s.io/v1 of 40 s, acquired and renewed at that (aware) time."""
+    """Return a coordination.k8s.io/v1 Lease of 40 s, acquired and renewed at the timezone-aware ``renew_time``."""
     time = _micro_time(renew_time)
     spec = _text(1, holder) + _number(2, 40) + _message(3, time) + _message(4, time)
     return _stored("coordination.k8s.io/v1", "Lease", _metadata(name, namespace, uid) + _message(2, spec))
@@ -73,7 +73,7 @@ def volume_bytes(name: str, driver: str, handle: str, claim: tuple[str, str], st
 
 
 def disk_bytes(name: str, disk: str) -> bytes:
-    """Return a v1 PersistentVolume on a GCE disk, from before CSI; no claim, no class."""
+    """Return a v1 PersistentVolume on an in-tree GCE disk, without a claim or a storage class."""
     source = _message(1, _text(1, disk) + _text(2, "ext4"))
     return _stored("v1", "PersistentVolume", _metadata(name, "", "") + _message(2, _message(2, source)))
 
@@ -148,5 +148,5 @@ def _varint(value: int) -> bytes:
 
 
 def newer_bytes(kind: str, namespace: str, name: str, text: str) -> bytes:
-    """Return an object of v1 with the text in field 77, which no Kubernetes has yet."""
+    """Return a v1 object with the text in field 77, which no Kubernetes version defines yet."""
     return _stored("v1", kind, _metadata(name, namespace, "") + _text(77, text))

@@ -1,4 +1,4 @@
-"""A home directory for a command, and what the command leaves in it."""
+"""A temporary home directory for a command, and the files that the command leaves in it."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from tests.support.watching import paths_below
 
 
 def environment(home: Path) -> dict[str, str]:
-    """Everything that the command writes is below ``home``."""
+    """Return an environment in which the command writes only under ``home``."""
     home.mkdir(exist_ok=True)
     return {**os.environ, "HOME": str(home), "XDG_CACHE_HOME": str(home / "cache"), "TMPDIR": str(home)}
 

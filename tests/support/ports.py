@@ -9,25 +9,26 @@ import tempfile
 from pathlib import Path
 
 FIRST, COUNT = 20_000, 10_000
-"""Below the ports that Linux picks for outgoing connections, 32768 and up: none of these can take one between our look
-and the start of the server."""
+"""Below Linux's ephemeral ports (32768 and up), so no outgoing connection takes a port before the server binds it."""
 
 
 def free_ports(count: int) -> tuple[int, ...]:
-    """Return ports that nothing listens on. All test processes of a user take turns, so no two get the same port
-    until COUNT others were used."""
-    found: list[int] = []
-    with Path(tempfile.gettempdir(), f"orchestrator-ports-{os.getuid()}").open("a+") as last:
-        fcntl.flock(last, fcntl.LOCK_EX)
-        last.seek(0)
-        number = int(last.read() or os.getpid())
-        while len(found) < count:
+    """Return ports on which nothing listens.
+
+    All test processes of a user share one locked counter, so a port is not reused until COUNT others have been tried.
+    """
+    ports: list[int] = []
+    with Path(tempfile.gettempdir(), f"orchestrator-ports-{os.getuid()}").open("a+") as counter:
+        fcntl.flock(counter, fcntl.LOCK_EX)
+        counter.seek(0)
+        number = int(counter.read() or os.getpid())
+        while len(ports) < count:
             number = (number + 1) % COUNT
             if _is_free(FIRST + number):
-                found.append(FIRST + number)
-        last.truncate(0)
-        last.write(str(number))
-    return tuple(found)
+                ports.append(FIRST + number)
+        counter.truncate(0)
+        counter.write(str(number))
+    return tuple(ports)
 
 
 def _is_free(port: int) -> bool:

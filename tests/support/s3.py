@@ -16,8 +16,11 @@ PIECE_BYTES = 64 << 10
 
 @dataclass(frozen=True)
 class Link:
-    """How one transfer goes: ``pause_s`` passes before each piece. After ``most_bytes`` the connection is cut, or
-    ``stalls``. With a ``status``, the server responds with that error."""
+    """The behaviour of one transfer.
+
+    The server sleeps ``pause_s`` before each chunk. After ``max_bytes`` it closes the connection, or hangs if
+    ``stalls`` is set. If ``status`` is set, it responds with that error.
+    """
 
     pause_s: float = 0
     most_bytes: int | None = None
@@ -26,7 +29,7 @@ class Link:
 
 
 class S3(ThreadingHTTPServer):
-    """Each download and each uploaded part takes the next link of its list; the last link stays."""
+    """Each download and each uploaded part takes the next link from its list. The last link is reused."""
 
     def __init__(self) -> None:
         super().__init__(("127.0.0.1", 0), _Handler)
@@ -123,13 +126,13 @@ class _Handler(BaseHTTPRequestHandler):
         self.server.offsets.append(offset)
         rest = content[offset:]
         self.begin(206 if ranged else 200, len(rest), headers)
-        for piece in self.pieces(link, len(rest)):
-            self.wfile.write(rest[piece])
+        for chunk in self.pieces(link, len(rest)):
+            self.wfile.write(rest[chunk])
         return None
 
     def do_PUT(self) -> None:
         size_bytes, link = int(self.headers["Content-Length"]), _next(self.server.uploads)
-        content = b"".join(self.rfile.read(piece.stop - piece.start) for piece in self.pieces(link, size_bytes))
+        content = b"".join(self.rfile.read(chunk.stop - chunk.start) for chunk in self.pieces(link, size_bytes))
         if len(content) < size_bytes:
             return
         if number := parse_qs(urlsplit(self.path).query).get("partNumber"):

@@ -1,4 +1,4 @@
-"""Consoles that write into memory, a clock that stands still, and texts kept in `golden/`."""
+"""In-memory consoles, a manually advanced clock, and comparison with the files in `golden/`."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ Printed = Callable[..., str]
 
 @pytest.fixture
 def printed(monkeypatch: pytest.MonkeyPatch) -> Printed:
-    """Calls a `print_...` function with a console as wide as a terminal of ``width`` columns; returns its text."""
+    """Return a helper that calls a `print_...` function with a console of ``width`` columns and returns the text."""
     for name in ("NO_COLOR", "FORCE_COLOR", "COLUMNS", "TTY_COMPATIBLE", "TTY_INTERACTIVE"):
         monkeypatch.delenv(name, raising=False)
 
@@ -35,13 +35,13 @@ def printed(monkeypatch: pytest.MonkeyPatch) -> Printed:
 
 
 def text_of(console: Console) -> str:
-    """What was written to a console in memory, without the blanks that fill its lines."""
+    """Return the output of an in-memory console, without trailing spaces."""
     assert isinstance(console.file, io.StringIO)
     return "".join(f"{line.rstrip()}\n" for line in console.file.getvalue().splitlines())
 
 
 def assert_golden(name: str, text: str) -> None:
-    """Compares with a kept text. `UPDATE_GOLDEN=1 pytest tests/unit/core/report` rewrites it; read the diff."""
+    """Compare text with a golden file. `UPDATE_GOLDEN=1 pytest tests/unit/core/report` rewrites it; review the diff."""
     path = GOLDEN / name
     if os.environ.get("UPDATE_GOLDEN"):
         path.write_text(text, encoding="utf-8")
@@ -50,7 +50,7 @@ def assert_golden(name: str, text: str) -> None:
 
 @dataclass
 class StillClock:
-    """Implements ``ports.Clock``; time passes when the test says so."""
+    """A ``ports.Clock`` that advances only when the test sets it or sleeps."""
 
     now_s: float = 1000.0
 

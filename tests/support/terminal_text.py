@@ -1,23 +1,23 @@
-"""What a terminal shows after it has executed a program's output."""
+"""Compute what a terminal displays for a command's output."""
 
 from __future__ import annotations
 
 import re
 
-_PIECES = re.compile(r"\x1b\[\??[\d;]*[A-Za-z]|\n|\r|[^\x1b\n\r]+")
+_TOKENS = re.compile(r"\x1b\[\??[\d;]*[A-Za-z]|\n|\r|[^\x1b\n\r]+")
 
 
 def lines_of(output: str) -> list[str]:
-    """The lines on the screen, with their colours. Knows what rich writes: cursor up, erase line, return."""
+    """Return the lines on the screen, with their colours. Handles rich's codes: cursor up, erase line, return."""
     lines, row = [""], 0
-    for piece in _PIECES.findall(output):
-        if piece == "\n":
+    for token in _TOKENS.findall(output):
+        if token == "\n":
             row += 1
             lines += [""] * (row + 1 - len(lines))
-        elif piece.startswith("\x1b") and piece.endswith("A"):
-            row -= int(piece[2:-1] or 1)
-        elif piece == "\x1b[2K":
+        elif token.startswith("\x1b") and token.endswith("A"):
+            row -= int(token[2:-1] or 1)
+        elif token == "\x1b[2K":
             lines[row] = ""
-        elif piece != "\r" and (piece.endswith("m") or not piece.startswith("\x1b")):
-            lines[row] += piece
+        elif token != "\r" and (token.endswith("m") or not token.startswith("\x1b")):
+            lines[row] += token
     return lines

@@ -1,4 +1,4 @@
-"""Watch a command from outside while it runs: its files and its processes come and go under the test's eyes."""
+"""Observe the files and processes of a running command, which may appear and disappear at any moment."""
 
 from __future__ import annotations
 
@@ -14,40 +14,40 @@ from typing import Any
 WITHIN_S = 60.0
 
 
-def wait_until(is_so: Callable[[], object], within_s: float = WITHIN_S) -> None:
-    """Return as soon as ``is_so()`` is true, and fail after ``within_s``."""
-    until_s = time.monotonic() + within_s
-    while not is_so():
-        assert time.monotonic() < until_s, f"it is not so after {within_s:.0f} s"
+def wait_until(condition: Callable[[], object], within_s: float = WITHIN_S) -> None:
+    """Return as soon as ``condition()`` is true, and fail after ``within_s``."""
+    deadline_s = time.monotonic() + within_s
+    while not condition():
+        assert time.monotonic() < deadline_s, f"the condition is still false after {within_s:.0f} s"
         time.sleep(0.01)
 
 
-def paths_below(folder: Path, pattern: str = "*") -> list[Path]:
-    """Return the paths at any depth whose ends match ``pattern``.
+def paths_below(directory: Path, pattern: str = "*") -> list[Path]:
+    """Return the paths at any depth that match ``pattern``.
 
-    `Path.rglob` of Python 3.11 raises if a folder is renamed or removed during the walk. `os.walk` passes it by.
+    Python 3.11's `Path.rglob` raises if a directory is renamed or removed during the walk, while `os.walk` skips it.
     """
-    found = (Path(parent, name) for parent, folders, files in os.walk(folder) for name in (*folders, *files))
-    return [path for path in found if path.match(pattern)]
+    paths = (Path(parent, name) for parent, directories, files in os.walk(directory) for name in (*directories, *files))
+    return [path for path in paths if path.match(pattern)]
 
 
 def command_lines() -> list[str]:
-    """Return the arguments of all processes, with blanks between them. The lab's hosts run on this machine too."""
-    found = []
+    """Return the command lines of all processes, including those of the lab's hosts, which run on this machine."""
+    commands = []
     for process in Path("/proc").glob("[0-9]*"):  # with "/cmdline", the glob itself raises if a process ends
         with suppress(OSError):
-            found.append((process / "cmdline").read_bytes().replace(b"\0", b" ").decode(errors="replace"))
-    return found
+            commands.append((process / "cmdline").read_bytes().replace(b"\0", b" ").decode(errors="replace"))
+    return commands
 
 
 def is_running(word: str | Path) -> bool:
-    """Return whether any process has this among its arguments."""
+    """Return whether any process has ``word`` in its command line."""
     return any(str(word) in line for line in command_lines())
 
 
 @contextmanager
 def started(argv: Sequence[str | Path], **options: Any) -> Iterator[subprocess.Popen[str]]:
-    """Start a command, and kill it at the end of the block: a test that fails leaves no process to the next one."""
+    """Start a command and kill it at the end of the block, so that a failing test leaves no process behind."""
     with subprocess.Popen(argv, text=True, **options) as process:
         try:
             yield process
@@ -59,16 +59,16 @@ def started(argv: Sequence[str | Path], **options: Any) -> Iterator[subprocess.P
 def overheard() -> Iterator[set[str]]:
     """Collect all command lines during the block. A process that runs less than a tenth of a second may be missed."""
     seen: set[str] = set()
-    over = threading.Event()
+    finished = threading.Event()
 
-    def listen() -> None:
-        while not over.wait(0.1):
+    def poll() -> None:
+        while not finished.wait(0.1):
             seen.update(command_lines())
 
-    thread = threading.Thread(target=listen)
+    thread = threading.Thread(target=poll)
     thread.start()
     try:
         yield seen
     finally:
-        over.set()
+        finished.set()
         thread.join()

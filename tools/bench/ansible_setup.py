@@ -1,4 +1,4 @@
-"""What only Ansible needs: ansible-core on this machine, and Python on every host."""
+"""Install Ansible's prerequisites: ansible-core on this machine, and Python on every host."""
 
 from __future__ import annotations
 
@@ -17,14 +17,16 @@ from tools.bench.contenders import ANSIBLE
 
 
 def install(lab: Lab | Machines, hosts: Iterable[Host] = MASTERS) -> None:
-    """Install what is missing."""
+    """Install ansible-core and the hosts' Python if they are missing."""
     if not (ANSIBLE / "bin" / "ansible-playbook").exists():
         run([sys.executable, "-m", "venv", str(ANSIBLE)])
         run([str(ANSIBLE / "bin" / "pip"), "install", "--quiet", "--disable-pip-version-check", "ansible-core"])
-    bare = [host for host in hosts if not lab.succeeds(host.name, ["python3", "-c", "import ssl, json, hashlib"])]
-    if bare:
+    without_python = [
+        host for host in hosts if not lab.succeeds(host.name, ["python3", "-c", "import ssl, json, hashlib"])
+    ]
+    if without_python:
         python = _python()
-        each(bare, lambda host: _install(lab, host, python))
+        each(without_python, lambda host: _install(lab, host, python))
 
 
 def version() -> str:
@@ -47,20 +49,20 @@ def _python() -> bytes:
         image = subprocess.run(["docker", "export", container], capture_output=True, check=True).stdout
     finally:
         run(["docker", "rm", container])
-    kept = io.BytesIO()
-    with tarfile.open(fileobj=io.BytesIO(image)) as source, tarfile.open(fileobj=kept, mode="w") as target:
+    archive = io.BytesIO()
+    with tarfile.open(fileobj=io.BytesIO(image)) as source, tarfile.open(fileobj=archive, mode="w") as target:
         for entry in source:
-            if entry.isfile() and (name := _place(entry.name)):
+            if entry.isfile() and (name := _host_path(entry.name)):
                 content = source.extractfile(entry)
                 entry.name = name
                 target.addfile(entry, content)
             elif entry.issym() and "/python3" in entry.name:
                 target.addfile(entry)
-    return kept.getvalue()
+    return archive.getvalue()
 
 
-def _place(name: str) -> str:
-    """Return a file's place on a host, whose /lib links to /usr/lib; empty if the host has the file."""
+def _host_path(name: str) -> str:
+    """Return a file's path on a host, whose /lib links to /usr/lib, or "" if the host already has the file."""
     path = PurePosixPath(name)
     if name.startswith(("usr/bin/python", "usr/lib/python")):
         return name

@@ -1,4 +1,4 @@
-"""The cluster that every contender restores: the lab, its logins, one large snapshot, and how to reset it."""
+"""The cluster that the outage benchmark restores: the lab, its logins and one large snapshot."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ class Login:
 
 @dataclass(frozen=True, slots=True)
 class Cluster:
-    """The lab, with what each of its members must show after it is restored from ``snapshot``."""
+    """The lab, and the revision and HashKV that each member must report after a restore from ``snapshot``."""
 
     lab: Lab
     inventory: Path
@@ -54,18 +54,18 @@ class Cluster:
         )  # fmt: skip
 
     def reset(self) -> None:
-        """Put the same data and files on every master, all of it written to the disk."""
+        """Reset every master to the same data and files, and flush them to disk."""
         self.lab.reset()
         os.sync()
 
     def expecting_present_data(self) -> Cluster:
-        """Return the cluster with its present data as the expected data, instead of the snapshot's."""
-        now = self.lab.hashkv(MASTERS[0].name)
-        return replace(self, revision=now.revision, hash_kv=now.hash)
+        """Return a copy that expects the cluster's current data instead of the snapshot's."""
+        current = self.lab.hashkv(MASTERS[0].name)
+        return replace(self, revision=current.revision, hash_kv=current.hash)
 
 
 def seed_cluster(lab: Lab, data: Path | None = None) -> Cluster:
-    """Return the lab with that snapshot's data, or with much data, and a backup of it that is on every master."""
+    """Seed the lab with ``data`` or a large generated snapshot, take a backup, and copy it to every master."""
     lab.seed(data or make_snapshot(SNAPSHOTS, keys=KEYS, value_bytes=VALUE_BYTES))
     snapshot = lab.backup(MASTERS[0].name, lab.folder / "backup.db")
     each(MASTERS, lambda host: run(["docker", "cp", str(snapshot), f"{lab.container(host.name)}:{STAGED}"]))
@@ -80,7 +80,7 @@ def seed_cluster(lab: Lab, data: Path | None = None) -> Cluster:
         snapshot=snapshot,
         sha256=sha256,
         revision=revision,
-        # etcd's own answer, from before the restore and without the product.
+        # The expected hash comes from etcd itself, before the restore and independently of the product.
         hash_kv=lab.hashkv(MASTERS[0].name, revision).hash,
     )
 

@@ -1,8 +1,8 @@
-"""Contenders for the same restore: the product with both strategies, scripted steps, and Ansible.
+"""The restores that `make bench-outage` compares: both of the product's strategies, scripted steps, and Ansible.
 
-A plain stop and start of the same services, without a restore, is the lower bound. All log in as the inventory
-says, one master per way to become root, and start with warm connections and with the snapshot already on every
-master. Each returns its own figure for the outage.
+A plain stop and start of the same services, without a restore, is the lower bound. Every variant logs in as the
+inventory specifies (each master becomes root in a different way), and starts with open connections and with the
+snapshot already on every master. Each variant returns its own measurement of the outage.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ PLAYBOOK = Path(__file__).with_name("restore.yml")
 
 @dataclass(frozen=True, slots=True)
 class Claimed:
-    """A contender's own figures: its end (monotonic), its outage if it measures one, and the fixed dwell in that."""
+    """What a variant measured itself: its monotonic end time, its outage if known, and the fixed dwell within it."""
 
     ended_s: float
     outage_s: float | None = None
@@ -51,7 +51,7 @@ def manual(cluster: Cluster) -> Claimed:
 
 
 def _product(cluster: Cluster, strategy: str) -> Claimed:
-    """Run `orchestrator restore` as an operator types it; the outage is the one in its report."""
+    """Run `orchestrator restore` as an operator would, and take the outage from its report."""
     with tempfile.TemporaryDirectory() as laptop:
         environment = {
             **os.environ,
@@ -68,17 +68,17 @@ def _product(cluster: Cluster, strategy: str) -> Claimed:
 
 
 def stop_start(cluster: Cluster) -> Claimed:
-    """Stop and start the same services on their own data, until every member has a quorum."""
+    """Stop and restart the services without a restore, and wait until every member has a quorum."""
     with warm_shells(cluster.logins, cluster.ssh_options) as shells:
-        began_s = time.monotonic()
+        started_s = time.monotonic()
         for step in (_STOP, "systemctl start kublr", _HEALTHY):
             shells(step)
         ended_s = time.monotonic()
-    return Claimed(ended_s, ended_s - began_s)
+    return Claimed(ended_s, ended_s - started_s)
 
 
 def scripted_steps(cluster: Cluster) -> Claimed:
-    """Run every step on all masters at once, and the next one when all have done it.
+    """Run each step on all masters in parallel, and wait for all of them before the next step.
 
     Unlike the product, the script does not hash the old data, flush the scheduled file, hold the services down, or
     prove that the raft log is new.
@@ -92,18 +92,18 @@ def scripted_steps(cluster: Cluster) -> Claimed:
         _POLL.format(revision=cluster.revision, hash_kv=cluster.hash_kv),
     )
     with warm_shells(cluster.logins, cluster.ssh_options) as shells:
-        began_s = time.monotonic()
+        started_s = time.monotonic()
         for step in steps:
-            printed = shells(step)
-            if step.startswith("sha256sum") and any(cluster.sha256 not in text for text in printed.values()):
-                raise LabError(f"another restore.db than the snapshot: {printed}")
+            outputs = shells(step)
+            if step.startswith("sha256sum") and any(cluster.sha256 not in text for text in outputs.values()):
+                raise LabError(f"restore.db differs from the snapshot: {outputs}")
         ended_s = time.monotonic()
-    return Claimed(ended_s, ended_s - began_s)
+    return Claimed(ended_s, ended_s - started_s)
 
 
 _STOP = "systemctl stop kublr && systemctl stop kublr-kubelet && systemctl stop docker.socket docker"
 
-# Ends when the member has a quorum.
+# Waits until the member has a quorum.
 _HEALTHY = """pki=/etc/kubernetes/pki/etcd
 ask() {
     if command -v curl >/dev/null; then
@@ -121,7 +121,7 @@ until ask | grep -q '"health":"true"'; do
     sleep 0.3
 done"""
 
-# Ends when the member shows the right hash. Uses curl, or openssl on the host without curl.
+# Waits until the member reports the expected hash. Uses curl, or openssl on the host without curl.
 _POLL = """pki=/etc/kubernetes/pki/etcd
 body='{{"revision":{revision}}}'
 ask() {{
@@ -144,31 +144,33 @@ done"""
 
 @contextmanager
 def warm_shells(logins: Mapping[str, Login], ssh_options: Sequence[str]) -> Iterator[Callable[..., Mapping[str, str]]]:
-    """Yield a function that runs a script as root, over connections that stay open: on all masters at once, or on
-    those that are named after it."""
-    with tempfile.TemporaryDirectory() as folder, ThreadPoolExecutor() as pool, ExitStack() as connections:
-        shared = (*ssh_options, "-o", f"ControlPath={folder}/%h")
-        for login in logins.values():
-            connections.enter_context(_connection((*shared, "-M", "-N", f"{login.user}@{login.address}")))
+    """Yield a function that runs a script as root over persistent SSH connections.
 
-        def one(name: str, script: str) -> str:
+    The function runs the script on all masters in parallel, or only on the masters passed after the script.
+    """
+    with tempfile.TemporaryDirectory() as directory, ThreadPoolExecutor() as pool, ExitStack() as connections:
+        options = (*ssh_options, "-o", f"ControlPath={directory}/%h")
+        for login in logins.values():
+            connections.enter_context(_connection((*options, "-M", "-N", f"{login.user}@{login.address}")))
+
+        def run_on_host(name: str, script: str) -> str:
             login = logins[name]
-            line = f"{login.become}{shlex.join(('sh', '-euc', script))}"
-            argv = ["ssh", *shared, f"{login.user}@{login.address}", line]
+            command = f"{login.become}{shlex.join(('sh', '-euc', script))}"
+            argv = ["ssh", *options, f"{login.user}@{login.address}", command]
             return run(argv, f"{login.password}\n".encode() if login.password else b"")
 
-        def everywhere(script: str, *only: str) -> Mapping[str, str]:
+        def run_on_hosts(script: str, *only: str) -> Mapping[str, str]:
             names = only or tuple(logins)
-            return dict(zip(names, pool.map(one, names, (script,) * len(names)), strict=True))
+            return dict(zip(names, pool.map(run_on_host, names, (script,) * len(names)), strict=True))
 
-        wait(lambda: len(list(Path(folder).iterdir())) == len(logins), "SSH connections")
-        everywhere("true")
-        yield everywhere
+        wait(lambda: len(list(Path(directory).iterdir())) == len(logins), "SSH connections")
+        run_on_hosts("true")
+        yield run_on_hosts
 
 
 @contextmanager
 def _connection(arguments: tuple[str, ...]) -> Iterator[None]:
-    """Run the process that keeps one connection open for the others."""
+    """Run an SSH ControlMaster process, whose connection other ssh commands share."""
     with subprocess.Popen(["ssh", *arguments], stdin=subprocess.DEVNULL) as process:
         try:
             yield
@@ -177,7 +179,7 @@ def _connection(arguments: tuple[str, ...]) -> Iterator[None]:
 
 
 def ansible(cluster: Cluster) -> Claimed:
-    """Run the playbook beside this file; its last task ends when every member shows the right hash."""
+    """Run restore.yml, whose last task waits until every member reports the expected hash."""
     play_book(PLAYBOOK, _ansible_inventory(cluster))
     return Claimed(time.monotonic())
 
@@ -185,15 +187,15 @@ def ansible(cluster: Cluster) -> Claimed:
 def play_book(playbook: Path, inventory: dict[str, object]) -> None:
     """Run ansible-playbook. Raises LabError if a task fails."""
     environment = {**os.environ, "ANSIBLE_CONFIG": str(playbook.with_name("ansible.cfg"))}
-    with tempfile.TemporaryDirectory() as folder:
-        path = Path(folder, "inventory.json")
+    with tempfile.TemporaryDirectory() as directory:
+        path = Path(directory, "inventory.json")
         path.touch(mode=0o600)
         path.write_text(json.dumps(inventory))
-        environment["ANSIBLE_HOME"] = folder
+        environment["ANSIBLE_HOME"] = directory
         argv = [str(ANSIBLE / "bin" / "ansible-playbook"), "-i", str(path), str(playbook)]
-        done = subprocess.run(argv, env=environment, capture_output=True, check=False, timeout=MOST_S)
-    if done.returncode != 0:
-        raise LabError(f"ansible-playbook: exit {done.returncode}\n{done.stdout.decode()}{done.stderr.decode()}")
+        result = subprocess.run(argv, env=environment, capture_output=True, check=False, timeout=MOST_S)
+    if result.returncode != 0:
+        raise LabError(f"ansible-playbook: exit {result.returncode}\n{result.stdout.decode()}{result.stderr.decode()}")
 
 
 def _ansible_inventory(cluster: Cluster) -> dict[str, object]:

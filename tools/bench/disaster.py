@@ -1,10 +1,10 @@
-"""`make bench-disaster`: time to serve when the quorum is lost before the command, against a minimal SSH script.
+"""`make bench-disaster`: recovery time after quorum loss, compared with a minimal SSH script.
 
 Each round destroys the databases of two of three masters of a real kubeadm cluster, and waits until no API server is
-ready. The time runs from the first command until every API server answers /readyz.
+ready. The time runs from the first command until every API server responds to /readyz.
 
-    ROUNDS    of each contender (3)
-    SIZE_MB   of the backup (20)
+    ROUNDS    rounds per variant (3)
+    SIZE_MB   size of the backup (20)
 """
 
 from __future__ import annotations
@@ -37,9 +37,10 @@ _DAMAGE = f"dd if=/dev/urandom of={DATA}/member/snap/db bs=4096 count=4 conv=not
 
 
 def script(bench: Bench, stage: dict[str, str], waits: dict[str, str]) -> None:
-    """Copy, restore beside the old data, kill and swap, each on all masters at once; then start. Nothing is checked.
+    """Restore with a minimal script that checks nothing: copy, restore beside the old data, kill, swap, start.
 
-    The members start one after the other. Together, they may wait 20 s for one another's initial corruption check.
+    Each step runs on all masters in parallel, except the start. Members that start together may wait 20 s for one
+    another's initial corruption check.
     """
     real = bench.scene.real
 
@@ -57,7 +58,7 @@ def script(bench: Bench, stage: dict[str, str], waits: dict[str, str]) -> None:
 
 
 def play(bench: Bench, name: str) -> tuple[str, float]:
-    """Destroy the quorum and time one contender. Raises LabError if the cluster is not as in the backup."""
+    """Destroy the quorum and time one variant. Raises LabError if the cluster does not match the backup afterwards."""
     scene, real = bench.scene, bench.scene.real
     if scene.texts() != scene.later:
         scene.move_on()
@@ -66,15 +67,15 @@ def play(bench: Bench, name: str) -> tuple[str, float]:
     each(real.hosts.masters[:2], lambda host: real.machines.shell(host.name, _DAMAGE))
     real.wait(lambda: not any(map(real.ready, servers)), "the outage")
     with ThreadPoolExecutor(1) as pool:
-        began_s = time.monotonic()
-        done = pool.submit(product, bench) if name == OURS else pool.submit(script, bench, stage, waits)
+        started_s = time.monotonic()
+        future = pool.submit(product, bench) if name == OURS else pool.submit(script, bench, stage, waits)
         for host in servers:
-            while not real.ready(host, within_s=0.5):  # an old API server takes seconds to say no
-                if done.done():
-                    done.result()
+            while not real.ready(host, within_s=0.5):  # an old API server takes seconds to report failure
+                if future.done():
+                    future.result()
                 time.sleep(0.25)
-        took_s = time.monotonic() - began_s
-        done.result()
+        took_s = time.monotonic() - started_s
+        future.result()
     if name == SCRIPT:
         restart_workers(bench)
     real.wait(lambda: all(scene.texts(host) == scene.known for host in servers), "the backup's objects")
@@ -88,19 +89,19 @@ def main() -> int:
         was_up = real.is_up()
         real.up()
         seed(real, int(os.environ.get("SIZE_MB") or 20))
-        for master in real.hosts.masters:  # the script finds etcdutl installed
+        for master in real.hosts.masters:  # the script assumes that etcdutl is installed
             tool = str(real.folder / "bin" / "etcdutl")
             run(["docker", "cp", "--follow-link", tool, f"{real.machines.container(master.name)}:{TOOL}"])
-        with tempfile.TemporaryDirectory() as folder:
+        with tempfile.TemporaryDirectory() as directory:
             scene = Scene(real)
-            scene.prepare(Laptop(Path(folder, "home"), None), Path(folder))
+            scene.prepare(Laptop(Path(directory, "home"), None), Path(directory))
             rounds = int(os.environ.get("ROUNDS") or 3)
             load_before = load()
-            played = play_by_turns((OURS, SCRIPT), partial(play, Bench(scene, "none")), rounds)
+            results = play_by_turns((OURS, SCRIPT), partial(play, Bench(scene, "none")), rounds)
     except LabError as error:
         print(f"error: {error}\nnext: make real-down, then make bench-disaster", file=sys.stderr)
         return 1
-    times = {name: [took_s for who, took_s in played if who == name] for name in (OURS, SCRIPT)}
+    times = {name: [took_s for variant, took_s in results if variant == name] for name in (OURS, SCRIPT)}
     print(f"{describe_machine(load_before)}\n")
     for name, seconds in times.items():
         print(f"{name}: median {statistics.median(seconds):.1f} s ({min(seconds):.1f} to {max(seconds):.1f})")

@@ -1,15 +1,15 @@
-"""`make bench-fleet`: facts from 200 hosts over SSH, by us, by Ansible and by pyinfra, in turns.
+"""`make bench-fleet`: gather facts from 200 hosts over SSH with the product, Ansible and pyinfra.
 
-The hosts are 200 real OpenSSH servers on this machine. Each contender runs the product's own look at a worker on
-each host and returns its answer; it starts without a connection. The best number of concurrent hosts for Ansible
-and pyinfra is tried first, on a quarter of the hosts. Takes about five minutes.
+The hosts are 200 real OpenSSH servers on this machine. Each tool starts without a connection, runs the product's
+worker probe on every host, and returns the output. The best concurrency for Ansible and pyinfra is determined first,
+on a quarter of the hosts. The benchmark takes about five minutes.
 
 *Ansible, setup* instead gathers Ansible's smallest set of facts, for which the hosts need Python. Ansible uses
 pipelining and shares its connections.
 
-Hosts and contenders share this machine's CPUs, which limits every wall clock in the first table. In the second table
-("elsewhere") the hosts send a recorded response after a delay, as separate machines would; logins, sessions and bytes
-are the same.
+The hosts and the tools share this machine's CPUs, which limits every wall-clock time in the first table. In the second
+table ("elsewhere") the hosts send a recorded response after a delay, as separate machines would; logins, sessions and
+bytes are the same.
 """
 
 from __future__ import annotations
@@ -40,45 +40,45 @@ HOSTS = int(os.environ.get("HOSTS", "200"))
 ROUNDS = int(os.environ.get("ROUNDS", "2"))
 AT_ONCE = (10, 25, 50)
 LAST_START_S = 210.0
-"""No round starts later than this: the whole bench should end within six minutes, even on a shared machine."""
+"""No round starts later than this, so that the benchmark finishes within six minutes even on a shared machine."""
 
 SIGNS = {SETUP: "ansible_date_time"}
-"""A text that appears once in each host's answer, if that is not our look's last line."""
+"""Text that appears once in each host's output, for tools that do not print the last line of the product's probe."""
 
 TOOLS = REPOSITORY / ".lab"
 
 
 @dataclass
 class Bench:
-    """The hosts and every run so far. ``best`` is the best number of concurrent hosts per contender."""
+    """The hosts and all runs so far. ``best`` holds the fastest concurrency of each tool."""
 
     hosts: Hosts
     best: dict[str, int] = field(default_factory=dict)
     runs: list[Run] = field(default_factory=list)
 
-    def run(self, contender: str, hosts: Hosts, at_once: int = 0) -> Run:
-        """Run a contender once. Raises AssertionError if a host has not answered."""
-        argv, environment = ARGV[contender](hosts, at_once)
+    def run(self, tool: str, hosts: Hosts, at_once: int = 0) -> Run:
+        """Run one tool once. Raises AssertionError if a host did not respond."""
+        argv, environment = ARGV[tool](hosts, at_once)
         output = hosts.folder / "output"
         before = hosts.cpu_s()
-        used = measured(output, argv, environment)
+        usage = measured(output, argv, environment)
         hosts.cut()
         text = output.read_text(errors="replace")
-        ours = json.loads(text) if contender == OURS else {}
-        answers = ours["answers"] if ours else text.count(SIGNS.get(contender, " clock_last"))
-        assert answers == len(hosts.servers), f"{contender}: {answers} answers: {text[-2000:]}"
-        return Run(contender, answers, at_once, hosts.recorded, used, hosts.cpu_s() - before, ours)
+        client_metrics = json.loads(text) if tool == OURS else {}
+        responses = client_metrics["answers"] if client_metrics else text.count(SIGNS.get(tool, " clock_last"))
+        assert responses == len(hosts.servers), f"{tool}: {responses} answers: {text[-2000:]}"
+        return Run(tool, responses, at_once, hosts.recorded, usage, hosts.cpu_s() - before, client_metrics)
 
-    def choose(self, contender: str) -> None:
-        """Find the contender's fastest number of concurrent hosts."""
-        some = self.hosts.first(len(self.hosts.servers) // 4)
-        tried = [self.run(contender, some, many) for many in AT_ONCE]
-        self.best[contender] = min(tried, key=lambda run: run.used.wall_s).at_once
-        words = ", ".join(f"{run.at_once} at once {run.used.wall_s:.1f} s" for run in tried)
-        print(f"{contender}, {len(some.servers)} hosts: {words}", flush=True)
+    def choose(self, tool: str) -> None:
+        """Find the concurrency at which the tool is fastest."""
+        subset = self.hosts.first(len(self.hosts.servers) // 4)
+        trials = [self.run(tool, subset, concurrency) for concurrency in AT_ONCE]
+        self.best[tool] = min(trials, key=lambda run: run.used.wall_s).at_once
+        summary = ", ".join(f"{run.at_once} at once {run.used.wall_s:.1f} s" for run in trials)
+        print(f"{tool}, {len(subset.servers)} hosts: {summary}", flush=True)
 
-    def play(self, contender: str, hosts: Hosts) -> None:
-        self.runs.append(self.run(contender, hosts, self.best.get(contender, 0)))
+    def play(self, tool: str, hosts: Hosts) -> None:
+        self.runs.append(self.run(tool, hosts, self.best.get(tool, 0)))
         print(self.runs[-1], flush=True)
 
 
@@ -94,8 +94,8 @@ def _ansible_setup(hosts: Hosts, at_once: int) -> tuple[list[str], dict[str, str
     return _ad_hoc(hosts, at_once, "-m", "setup", "-a", "gather_subset=!all")
 
 
-def _ad_hoc(hosts: Hosts, at_once: int, *words: str) -> tuple[list[str], dict[str, str]]:
-    argv = [str(_tool("ansible", "ansible-core")), "all", "-i", str(hosts.ansible()), "-f", str(at_once), *words]
+def _ad_hoc(hosts: Hosts, at_once: int, *arguments: str) -> tuple[list[str], dict[str, str]]:
+    argv = [str(_tool("ansible", "ansible-core")), "all", "-i", str(hosts.ansible()), "-f", str(at_once), *arguments]
     return argv, {"ANSIBLE_CONFIG": str(hosts.folder / "ansible.cfg")}
 
 
@@ -113,49 +113,49 @@ ARGV: dict[str, Callable[[Hosts, int], tuple[list[str], dict[str, str]]]] = {
 
 
 def _one_line(hosts: Hosts) -> str:
-    """Return the product's look at a worker in a form that every tool passes on unchanged."""
+    """Return the product's worker probe as a one-line command that every tool passes on unchanged."""
     inventory = load_inventory(hosts.ours())
-    look = DISTROS[inventory.distribution].look_at_host(inventory.workers[0])
-    text = run_text(look.command(Scripts(read_templates())[look.file]))
+    probe = DISTROS[inventory.distribution].look_at_host(inventory.workers[0])
+    text = run_text(probe.command(Scripts(read_templates())[probe.file]))
     return f"echo {base64.b64encode(text.encode()).decode()} | base64 -d | sh"
 
 
 def _tool(name: str, package: str) -> Path:
-    """Return a program in its own virtual environment, created if missing."""
-    program = TOOLS / name / "bin" / name
-    if not program.exists():
+    """Return the path of a tool's executable, and install the tool into its own virtual environment if needed."""
+    executable = TOOLS / name / "bin" / name
+    if not executable.exists():
         subprocess.run([sys.executable, "-m", "venv", str(TOOLS / name)], check=True)
         pip = [str(TOOLS / name / "bin" / "pip"), "install", "--quiet", "--disable-pip-version-check", package]
         subprocess.run(pip, check=True)
-    return program
+    return executable
 
 
 def versions() -> Iterator[str]:
-    """Yield the versions of the contenders and of the hosts' server."""
+    """Yield the versions of the baselines and of OpenSSH."""
     for name, package in (("ansible", "ansible-core"), ("pyinfra", "pyinfra")):
-        told = subprocess.run([_tool(name, package), "--version"], capture_output=True, text=True, check=True)
-        yield told.stdout.splitlines()[0]
+        result = subprocess.run([_tool(name, package), "--version"], capture_output=True, text=True, check=True)
+        yield result.stdout.splitlines()[0]
     yield subprocess.run(["ssh", "-V"], capture_output=True, text=True, check=True).stderr.strip()
 
 
 def main() -> int:
-    began, load_before = time.monotonic(), load()
+    started, load_before = time.monotonic(), load()
     names = list(versions())
-    with tempfile.TemporaryDirectory(prefix="fleet-") as folder, serving(Path(folder), HOSTS) as hosts:
-        bench, elsewhere, few = Bench(hosts), hosts.record(_one_line(hosts)), hosts.first(HOSTS // 4)
+    with tempfile.TemporaryDirectory(prefix="fleet-") as directory, serving(Path(directory), HOSTS) as hosts:
+        bench, elsewhere, quarter = Bench(hosts), hosts.record(_one_line(hosts)), hosts.first(HOSTS // 4)
         print(f"{HOSTS} hosts; load average {load_before}", flush=True)
-        bench.run(OURS, hosts.first(10))  # warms the disk cache, which no contender should pay for
-        for contender in (ANSIBLE, PYINFRA):
-            bench.choose(contender)
+        bench.run(OURS, hosts.first(10))  # warm the disk cache, so that no measured run pays for it
+        for tool in (ANSIBLE, PYINFRA):
+            bench.choose(tool)
         bench.best[SETUP] = bench.best[ANSIBLE]
         for number in range(ROUNDS):
-            if number and time.monotonic() - began > LAST_START_S:
+            if number and time.monotonic() - started > LAST_START_S:
                 break
-            for place in (hosts, elsewhere):
-                for contender in (OURS, ANSIBLE, PYINFRA):
-                    bench.play(contender, place)
-        for contender in (OURS, SETUP):
-            bench.play(contender, few)
+            for targets in (hosts, elsewhere):
+                for tool in (OURS, ANSIBLE, PYINFRA):
+                    bench.play(tool, targets)
+        for tool in (OURS, SETUP):
+            bench.play(tool, quarter)
     print(f"\n{describe_machine(load_before)}\nversions: {'; '.join(names)}")
     print(f"\n{table([run for run in bench.runs if not run.recorded])}")
     print(f"\nWith recorded responses, as from hosts elsewhere:\n\n{table(select(bench.runs, HOSTS, recorded=True))}")

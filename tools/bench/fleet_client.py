@@ -1,8 +1,8 @@
-"""Our side of `make bench-fleet`: logs in to all workers of an inventory, looks at each, and disconnects.
+"""The product's side of `make bench-fleet`: connect to all workers of an inventory, probe each, and disconnect.
 
     python -m tools.bench.fleet_client INVENTORY
 
-prints one line of JSON. The process does nothing else, so that its memory is that of the connections.
+Prints one line of JSON. The process does nothing else, so its memory growth is caused by the connections alone.
 """
 
 from __future__ import annotations
@@ -32,25 +32,25 @@ def resident_bytes() -> int:
 
 
 async def facts(inventory_path: Path) -> dict[str, float]:
-    """Measure the product's own way from an inventory to the facts of its workers."""
+    """Gather the workers' facts with the product's code, and return the timings and the memory per host."""
     inventory = load_inventory(inventory_path)
     templates = read_templates()
     scripts, distro = Scripts(templates), DISTROS[inventory.distribution]
     names = [host.name for host in inventory.workers]
     before = resident_bytes()
-    began = time.monotonic()
-    async with Fleet(inventory, templates, None) as fleet:
-        opened = await fleet.open(names)
+    started = time.monotonic()
+    async with Fleet(inventory, templates, None) as pool:
+        opened = await pool.open(names)
         opened_at = time.monotonic()
         connected = resident_bytes()
-        looking_at = time.monotonic()
-        seen = await observe(inventory, Connections.of(opened), distro, scripts, SystemClock())
-        looked_at = time.monotonic()
+        probe_started = time.monotonic()
+        observation = await observe(inventory, opened, distro, scripts, SystemClock())
+        probe_finished = time.monotonic()
     return {
-        "answers": len(seen.views),
-        "open_s": opened_at - began,
-        "look_s": looked_at - looking_at,
-        "close_s": time.monotonic() - looked_at,
+        "answers": len(observation.views),
+        "open_s": opened_at - started,
+        "look_s": probe_finished - probe_started,
+        "close_s": time.monotonic() - probe_finished,
         "host_bytes": (connected - before) / len(names),
     }
 

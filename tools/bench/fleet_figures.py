@@ -1,12 +1,12 @@
-"""The figures of `make bench-fleet`: one run, the ratios and the table.
+"""The results of `make bench-fleet`: single runs, ratios and the table.
 
-*Client* is the CPU time of the contender and of all that it starts, ssh included; *per host* divides that time by the
-number of hosts. *Hosts* is the CPU time of the servers and of what they run. *Memory* is the peak of all the
-contender's processes together, with shared pages counted once. *Memory per connected host* is the growth of our
-process while it logs in, divided by the number of hosts.
+*Client* is the CPU time of a tool and all its child processes, including ssh; *per host* divides that time by the
+number of hosts. *Hosts* is the CPU time of the servers and of what they run. *Memory* is the peak of all the tool's
+processes together, with shared pages counted once. *Memory per connected host* is the growth of the product's process
+while it connects, divided by the number of hosts.
 
-On a machine with other load, a contender with more processes gets a larger share of the CPUs. There, compare CPU times
-and not wall clocks.
+On a machine with other load, a tool with more processes gets a larger share of the CPUs. In that case, compare CPU
+times instead of wall-clock times.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ SETUP = "Ansible, setup"
 
 @dataclass(frozen=True, slots=True)
 class Run:
-    """One run. ``hosts_cpu_s`` is the CPU time of the servers, ``ours`` additional figures of our own client."""
+    """One run of one tool. ``hosts_cpu_s`` is the servers' CPU time; ``client_metrics`` is set only for the product."""
 
     contender: str
     hosts: int
@@ -35,31 +35,31 @@ class Run:
 
     def __str__(self) -> str:
         used, where = self.used, " elsewhere" if self.recorded else ""
-        words = f"{self.contender}, {self.hosts} hosts{where}: {used.wall_s:.1f} s, processor {used.cpu_s:.1f} s"
-        words += f", hosts {self.hosts_cpu_s:.1f} s"
-        return words + "".join(f", {name} {figure:.1f}" for name, figure in self.ours.items() if name.endswith("_s"))
+        text = f"{self.contender}, {self.hosts} hosts{where}: {used.wall_s:.1f} s, CPU {used.cpu_s:.1f} s"
+        text += f", hosts {self.hosts_cpu_s:.1f} s"
+        return text + "".join(f", {name} {value:.1f}" for name, value in self.ours.items() if name.endswith("_s"))
 
 
 def ratios(runs: Sequence[Run], hosts: int) -> str:
-    """Compare each contender with ours in the same round; the median of the rounds."""
-    here, elsewhere, few = (select(runs, hosts), select(runs, hosts, recorded=True), select(runs, hosts // 4))
-    each = statistics.median(run.ours["host_bytes"] for run in here if run.contender == OURS)
+    """Compare each baseline with the product in the same round, and report the median over the rounds."""
+    local, elsewhere, quarter = (select(runs, hosts), select(runs, hosts, recorded=True), select(runs, hosts // 4))
+    bytes_per_host = statistics.median(run.ours["host_bytes"] for run in local if run.contender == OURS)
     return "\n".join(
         (
-            f"ratio ansible-setup-vs-ours-{hosts // 4}-hosts: {_ratio(few, SETUP, wall):.2f}",
-            f"ratio pyinfra-vs-ours-{hosts}-hosts: {_ratio(here, PYINFRA, wall):.2f}",
+            f"ratio ansible-setup-vs-ours-{hosts // 4}-hosts: {_ratio(quarter, SETUP, wall):.2f}",
+            f"ratio pyinfra-vs-ours-{hosts}-hosts: {_ratio(local, PYINFRA, wall):.2f}",
             f"ratio pyinfra-vs-ours-{hosts}-hosts-elsewhere: {_ratio(elsewhere, PYINFRA, wall):.2f}",
-            f"ratio pyinfra-vs-ours-client-cpu: {_ratio(here, PYINFRA, cpu):.2f}",
-            f"ratio ansible-vs-ours-client-cpu: {_ratio(here, ANSIBLE, cpu):.2f}",
+            f"ratio pyinfra-vs-ours-client-cpu: {_ratio(local, PYINFRA, cpu):.2f}",
+            f"ratio ansible-vs-ours-client-cpu: {_ratio(local, ANSIBLE, cpu):.2f}",
             f"ratio ansible-vs-ours-{hosts}-hosts-elsewhere: {_ratio(elsewhere, ANSIBLE, wall):.2f}",
-            f"ratio ansible-vs-ours-{hosts}-hosts: {_ratio(here, ANSIBLE, wall):.2f}",
-            f"memory per connected host: {each / 1e6:.2f} MB",
+            f"ratio ansible-vs-ours-{hosts}-hosts: {_ratio(local, ANSIBLE, wall):.2f}",
+            f"memory per connected host: {bytes_per_host / 1e6:.2f} MB",
         )
     )
 
 
 def select(runs: Sequence[Run], hosts: int, *, recorded: bool = False) -> list[Run]:
-    """Return the runs on that many hosts, with a real look or a recorded answer."""
+    """Return the runs on ``hosts`` hosts, with either a real probe or a recorded response."""
     return [run for run in runs if run.hosts == hosts and run.recorded == recorded]
 
 
@@ -71,27 +71,28 @@ def cpu(run: Run) -> float:
     return run.used.cpu_s
 
 
-def _ratio(runs: Sequence[Run], contender: str, figure: Callable[[Run], float]) -> float:
-    theirs, ours = ([figure(run) for run in runs if run.contender == name] for name in (contender, OURS))
-    return statistics.median(one / other for one, other in zip(theirs, ours, strict=True))
+def _ratio(runs: Sequence[Run], baseline: str, metric: Callable[[Run], float]) -> float:
+    theirs, ours = ([metric(run) for run in runs if run.contender == name] for name in (baseline, OURS))
+    return statistics.median(baseline_value / our_value for baseline_value, our_value in zip(theirs, ours, strict=True))
 
 
 def table(runs: Sequence[Run]) -> str:
-    """Return the table, one row per contender."""
+    """Return the results as a Markdown table with one row per tool."""
     rows = [
-        "| contender | hosts | at once | wall min | median | client | per host | hosts | memory |",
+        "| tool | hosts | at once | wall min | median | client | per host | hosts | memory |",
         "| --- | --: | --: | --: | --: | --: | --: | --: | --: |",
     ]
-    for name, many in dict.fromkeys((run.contender, run.hosts) for run in runs):
-        mine = [run for run in runs if (run.contender, run.hosts) == (name, many)]
-        walls = [run.used.wall_s for run in mine]
-        client_s = _client_s(mine)
-        hosts_s = statistics.median(run.hosts_cpu_s for run in mine)
-        each_ms = 1000 * client_s / many
-        peak = max(run.used.peak_bytes for run in mine)
+    for name, host_count in dict.fromkeys((run.contender, run.hosts) for run in runs):
+        matching = [run for run in runs if (run.contender, run.hosts) == (name, host_count)]
+        walls = [run.used.wall_s for run in matching]
+        client_s = _client_s(matching)
+        hosts_s = statistics.median(run.hosts_cpu_s for run in matching)
+        per_host_ms = 1000 * client_s / host_count
+        peak = max(run.used.peak_bytes for run in matching)
         rows.append(
-            f"| {name} | {many} | {mine[0].at_once or 'all'} | {min(walls):.1f} s | {statistics.median(walls):.1f} s "
-            f"| {client_s:.1f} s | {each_ms:.0f} ms | {hosts_s:.1f} s | {peak / 1e6:.0f} MB |"
+            f"| {name} | {host_count} | {matching[0].at_once or 'all'} | {min(walls):.1f} s "
+            f"| {statistics.median(walls):.1f} s | {client_s:.1f} s | {per_host_ms:.0f} ms "
+            f"| {hosts_s:.1f} s | {peak / 1e6:.0f} MB |"
         )
     return "\n".join(rows)
 

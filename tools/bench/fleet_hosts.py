@@ -1,4 +1,4 @@
-"""Two hundred hosts on loopback, each a real OpenSSH server, and the inventories of the contenders."""
+"""Two hundred OpenSSH servers on loopback, and an inventory of them for each tool."""
 
 from __future__ import annotations
 
@@ -26,9 +26,9 @@ ssh_common_args = -F none -o UserKnownHostsFile={folder}/known_hosts
 
 
 LOOK_S = 0.05
-"""How long the look at a worker takes on an idle host."""
+"""How long the worker probe takes on an idle host."""
 
-_ANSWER = """case $SSH_ORIGINAL_COMMAND in
+_REPLAY_SCRIPT = """case $SSH_ORIGINAL_COMMAND in
 *' sh -s '*) cat >/dev/null; sleep {look_s}; cat {folder}/answer ;;
 *base64*) sleep {look_s}; cat {folder}/answer ;;
 *) exec sh -c "$SSH_ORIGINAL_COMMAND" ;;
@@ -40,8 +40,8 @@ esac
 class Hosts:
     """The servers, their host keys in one known_hosts file, and one key that can log in to all of them.
 
-    ``recorded``: with another key, they answer the look with a recorded answer after the time that it took, like
-    hosts with their own processors.
+    If ``recorded`` is set, logins use a second key. The servers then wait as long as the probe would take and send a
+    recorded response, which simulates hosts with their own CPUs.
     """
 
     folder: Path
@@ -52,15 +52,15 @@ class Hosts:
     def key(self) -> Path:
         return self.folder / ("id-recorded" if self.recorded else "id")
 
-    def first(self, many: int) -> Hosts:
-        """Return only the first hosts, for a trial."""
-        return replace(self, servers=self.servers[:many])
+    def first(self, count: int) -> Hosts:
+        """Return a copy with only the first ``count`` hosts."""
+        return replace(self, servers=self.servers[:count])
 
-    def record(self, look: str) -> Hosts:
-        """Run the look once; from now on logins with the other key get that answer."""
-        answer = subprocess.run(["sh", "-c", look], check=True, capture_output=True).stdout
+    def record(self, probe: str) -> Hosts:
+        """Run the probe once, and replay its output to every later login with the second key."""
+        answer = subprocess.run(["sh", "-c", probe], check=True, capture_output=True).stdout
         (self.folder / "answer").write_bytes(answer)
-        (self.folder / "answer.sh").write_text(_ANSWER.format(look_s=LOOK_S, folder=self.folder))
+        (self.folder / "answer.sh").write_text(_REPLAY_SCRIPT.format(look_s=LOOK_S, folder=self.folder))
         public = make_key(self.folder / "id-recorded")
         for server in self.servers:
             with (server.folder / "authorized_keys").open("a") as keys:
@@ -68,7 +68,7 @@ class Hosts:
         return replace(self, recorded=True)
 
     def cut(self) -> None:
-        """End every session, so that the next contender finds no connection of the previous one."""
+        """Close every session, so that the next tool cannot reuse a connection of the previous one."""
         for server in self.servers:
             while server.cut():
                 pass
@@ -83,7 +83,7 @@ class Hosts:
         return ticks / os.sysconf("SC_CLK_TCK")
 
     def ours(self) -> Path:
-        """Write our inventory. It must name a master, but nobody logs in to it."""
+        """Write the product's inventory. The format requires a master, but nothing connects to it."""
         defaults = {"user": login_name(), "key": str(self.key), "known_hosts": [str(self.folder / "known_hosts")]}
         hosts = {f"worker-{port}": {"address": "127.0.0.1", "port": port} for port in self._ports()}
         return self._write(
@@ -129,16 +129,16 @@ class Hosts:
 
 
 @contextmanager
-def serving(folder: Path, many: int) -> Iterator[Hosts]:
-    """Run that many servers for the duration of the block. Each costs about 2 MB."""
-    folder.chmod(0o755)  # a login reads its keys there
-    public = make_key(folder / "id")
+def serving(directory: Path, count: int) -> Iterator[Hosts]:
+    """Run ``count`` servers for the duration of the block. Each uses about 2 MB of memory."""
+    directory.chmod(0o755)  # the login user must be able to read the keys
+    public = make_key(directory / "id")
     with ExitStack() as stack:
         servers = []
-        for number in range(many):
-            server = Sshd.make(folder / f"host-{number}")
+        for number in range(count):
+            server = Sshd.make(directory / f"host-{number}")
             stack.callback(server.stop)
             (server.folder / "authorized_keys").write_text(public)
             servers.append(server)
-        (folder / "known_hosts").write_text("".join(server.known_hosts.read_text() for server in servers))
-        yield Hosts(folder, servers)
+        (directory / "known_hosts").write_text("".join(server.known_hosts.read_text() for server in servers))
+        yield Hosts(directory, servers)

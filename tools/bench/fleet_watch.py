@@ -1,8 +1,8 @@
-"""Runs a program and measures it with all its children, including daemons. It is also a program:
+"""Run a command and measure it together with all its children, including daemons.
 
-    python -m tools.bench.fleet_watch OUTPUT PROGRAM ARGUMENT...
+    python -m tools.bench.fleet_watch OUTPUT COMMAND ARGUMENT...
 
-prints one line of JSON. Daemons that the program leaves behind (ssh's shared connections) are ended, and count.
+Prints one line of JSON. Daemons that the command leaves behind (ssh's shared connections) are stopped and counted.
 """
 
 from __future__ import annotations
@@ -27,9 +27,9 @@ _PR_SET_CHILD_SUBREAPER = 36
 
 @dataclass(frozen=True, slots=True)
 class Used:
-    """The resources that a program used.
+    """The resources that a command used.
 
-    ``wall_s`` ends with the program, ``cpu_s`` with the last of its daemons. ``peak_bytes`` is the peak memory of
+    ``wall_s`` runs until the command exits; ``cpu_s`` includes its daemons. ``peak_bytes`` is the peak memory of
     the process tree, with shared pages counted once (Pss).
     """
 
@@ -40,19 +40,19 @@ class Used:
 
 
 def watch(output: Path, argv: list[str]) -> Used:
-    """Run a program, in a process that has no other children, with its output in a file."""
+    """Run and measure a command, and write its output to a file. The calling process must have no other children."""
     ctypes.CDLL(None).prctl(_PR_SET_CHILD_SUBREAPER, 1)  # daemons become our children, not init's
-    over, peaks = threading.Event(), [0]
-    watcher = threading.Thread(target=_sample, args=(over, peaks))
+    finished, peaks = threading.Event(), [0]
+    watcher = threading.Thread(target=_sample, args=(finished, peaks))
     watcher.start()
-    began = time.monotonic()
+    started = time.monotonic()
     with output.open("wb") as file:
         exit_code = subprocess.call(argv, stdin=subprocess.DEVNULL, stdout=file, stderr=file)
-    wall_s = time.monotonic() - began
-    over.set()
+    wall_s = time.monotonic() - started
+    finished.set()
     watcher.join()
-    while left := children(os.getpid()):
-        for pid in left:
+    while remaining := children(os.getpid()):
+        for pid in remaining:
             os.kill(pid, signal.SIGTERM)
             os.waitpid(pid, 0)
     usage = resource.getrusage(resource.RUSAGE_CHILDREN)
@@ -60,27 +60,27 @@ def watch(output: Path, argv: list[str]) -> Used:
 
 
 def measured(output: Path, argv: list[str], environment: dict[str, str]) -> Used:
-    """Run ``watch`` in a process of its own. Raises CalledProcessError if the program fails."""
-    mine = [sys.executable, "-m", "tools.bench.fleet_watch", str(output), *argv]
-    done = subprocess.run(mine, env=os.environ | environment, stdout=subprocess.PIPE, check=True, text=True)
-    used = Used(**json.loads(done.stdout))
+    """Run ``watch`` in a separate process. Raises CalledProcessError if the command fails."""
+    watcher_argv = [sys.executable, "-m", "tools.bench.fleet_watch", str(output), *argv]
+    result = subprocess.run(watcher_argv, env=os.environ | environment, stdout=subprocess.PIPE, check=True, text=True)
+    used = Used(**json.loads(result.stdout))
     if used.exit_code:
         raise subprocess.CalledProcessError(used.exit_code, argv, output.read_text(errors="replace")[-2000:])
     return used
 
 
-def _sample(over: threading.Event, peaks: list[int]) -> None:
-    """Sample memory rarely enough that sampling takes at most a twentieth of one processor."""
+def _sample(finished: threading.Event, peaks: list[int]) -> None:
+    """Sample memory rarely enough that sampling takes at most 5 % of one CPU."""
     pause_s = SAMPLE_S
-    while not over.wait(pause_s):
-        began = time.thread_time()
+    while not finished.wait(pause_s):
+        started = time.thread_time()
         peaks.append(sum(_pss_bytes(pid) for pid in _descendants(os.getpid())))
-        pause_s = max(SAMPLE_S, 20 * (time.thread_time() - began))
+        pause_s = max(SAMPLE_S, 20 * (time.thread_time() - started))
 
 
 def _descendants(pid: int) -> list[int]:
-    found = children(pid)
-    return [*found, *(further for child in found for further in _descendants(child))]
+    child_pids = children(pid)
+    return [*child_pids, *(descendant for child in child_pids for descendant in _descendants(child))]
 
 
 def _pss_bytes(pid: int) -> int:

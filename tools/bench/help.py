@@ -1,4 +1,4 @@
-"""`make bench-help`: how long `orchestrator --help` takes, compared with a Python that does nothing."""
+"""`make bench-help`: how long `orchestrator --help` takes, compared with starting an empty Python process."""
 
 from __future__ import annotations
 
@@ -17,25 +17,25 @@ ORCHESTRATOR = str(Path(sys.executable).with_name("orchestrator"))
 
 def seconds(*argv: str) -> tuple[float, float]:
     """Return the median wall clock and CPU time of a command."""
-    walls, works = [], []
+    wall_times, cpu_times = [], []
     for _ in range(RUNS):
-        before, began = os.times(), time.monotonic()
+        before, started = os.times(), time.monotonic()
         subprocess.run(argv, check=True, stdout=subprocess.DEVNULL, env=INSTALLED)
         after = os.times()
-        walls.append(time.monotonic() - began)
-        works.append(after.children_user + after.children_system - before.children_user - before.children_system)
-    return statistics.median(walls), statistics.median(works)
+        wall_times.append(time.monotonic() - started)
+        cpu_times.append(after.children_user + after.children_system - before.children_user - before.children_system)
+    return statistics.median(wall_times), statistics.median(cpu_times)
 
 
 def main() -> int:
     load_before = load()
     python = seconds(sys.executable, "-c", "pass")
-    whole = seconds(ORCHESTRATOR, "--help")
+    help_times = seconds(ORCHESTRATOR, "--help")
     print(f"{describe_machine(load_before)}\n")
-    print("| command | wall clock | processor |\n| --- | --: | --: |")
+    print("| command | wall clock | CPU |\n| --- | --: | --: |")
     print(f"| python -c pass | {python[0]:.2f} s | {python[1]:.2f} s |")
-    print(f"| orchestrator --help | {whole[0]:.2f} s | {whole[1]:.2f} s |")
-    print(f"\nratio help-vs-bare-python: {whole[0] / python[0]:.2f}")
+    print(f"| orchestrator --help | {help_times[0]:.2f} s | {help_times[1]:.2f} s |")
+    print(f"\nratio help-vs-bare-python: {help_times[0] / python[0]:.2f}")
     return 0
 
 

@@ -1,6 +1,6 @@
-"""The laptop's work with a snapshot, and nothing else: reads it, then copies it to every host of an inventory.
+"""Read a snapshot and copy it to every host of an inventory, as the laptop does in a restore.
 
-`python -m tools.bench.laptop INVENTORY SNAPSHOT`. A process of its own, so that its memory can be measured.
+Usage: `python -m tools.bench.laptop INVENTORY SNAPSHOT`. It is a separate process, so that its memory can be measured.
 """
 
 from __future__ import annotations
@@ -23,8 +23,8 @@ RUN, ATTEMPT = "20260101t000000z-0000", "1-000000"
 async def bring(inventory_path: Path, snapshot: Path) -> None:
     sha256 = open_snapshot(snapshot).facts.sha256
     inventory = load_inventory(inventory_path)
-    async with Fleet(inventory, read_templates(), None) as fleet:
-        opened = await fleet.open([host.name for host in inventory.hosts])
+    async with Fleet(inventory, read_templates(), None) as pool:
+        opened = await pool.open([host.name for host in inventory.hosts])
 
         async def push(name: str, remote: Remote | Output) -> None:
             assert not isinstance(remote, Output), remote

@@ -1,12 +1,12 @@
 """`make bench-line`: what a slow link costs a restore, in seconds and in round trips.
 
-The demo's cluster is restored through proxies that delay every byte. Of the rounds on each link, the one with the
-median outage is printed.
+The demo's cluster is restored through proxies that delay every byte. For each link, the round with the median outage
+is printed.
 
-A round trip is a request to one or more hosts and the last response. Sequential round trips are counted twice on the
-slowest link: inside the program by `traced.py`, and from the proxies' log. The proxies see no contents, and count every
-script that is sent a round trip or more after the previous one. Opening the connections takes six more round trips.
-The whole run ends with phase release: what is read for the report does not count.
+A round trip runs from a request to one or more hosts until the last response. On the slowest link, sequential round
+trips are counted in two ways: inside the product by `traced.py`, and from the proxies' log. The proxies cannot see the
+contents, so they count every script that is sent at least one round trip after the previous one. Opening the
+connections takes six more round trips. The whole run ends with the release phase; reads for the report do not count.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ from tools.demo.hosts import Folders
 from tools.demo.story import Story
 
 LINES = ((0, 0.0), (150, 0.0), (150, 0.02), (600, 0.0))
-"""Round trips in milliseconds, and the share of segments that are lost."""
+"""The simulated links: round-trip time in milliseconds, and the fraction of segments that are lost."""
 PORT = 2223
 KEYS = 2000
 ROUNDS = int(os.environ.get("ROUNDS", "3"))
@@ -40,7 +40,7 @@ OUTAGE = ("stop", "down", "keep", "commit", "start", "api")
 
 @dataclass(frozen=True, slots=True)
 class Round:
-    """One restore: its own figures, and seconds and round trips by part. ``seen`` are those in the proxies' log."""
+    """One restore: its reported times, and seconds and round trips by part. ``seen`` has the proxies' counts."""
 
     outage_s: float
     total_s: float
@@ -50,48 +50,55 @@ class Round:
 
 
 Results = Mapping[tuple[int, float], Round]
-"""The median round of each entry of LINES."""
+"""The median round of each entry of LINKS."""
 
 
-async def restore(story: Story, round_trip_ms: int, loss: float) -> Round:
-    """Restore the cluster over such a line."""
-    cluster = story.cluster
+async def restore(scenario: Story, round_trip_ms: int, loss: float) -> Round:
+    """Restore the cluster over a link with the given delay and loss."""
+    cluster = scenario.cluster
     inventory = cluster.inventory.with_name(f"line-{round_trip_ms}.yml")
     inventory.write_text(cluster.inventory.read_text().replace(f"port: {Folders.ssh_port}", f"port: {PORT}"))
-    argv = [sys.executable, "-m", "tools.bench.traced", str(log_of(story)), "restore"]
-    argv += ["-i", str(inventory), "--snapshot", str(story.snapshot)]
+    argv = [sys.executable, "-m", "tools.bench.traced", str(log_of(scenario)), "restore"]
+    argv += ["-i", str(inventory), "--snapshot", str(scenario.snapshot)]
     argv += ["--confirm", NAME, "--override", "quorum-healthy", "--json"]
     sent: list[tuple[float, int]] = []
-    async with contextlib.AsyncExitStack() as lines:
+    async with contextlib.AsyncExitStack() as proxies:
         for host in cluster.site.hosts:
-            line = SlowLine(host.address, PORT, (host.address, Folders.ssh_port), round_trip_ms / 1000, loss, sent)
-            await lines.enter_async_context(line.open())
-        process = await asyncio.create_subprocess_exec(*argv, env=story.environment(), stdout=asyncio.subprocess.PIPE)
-        printed, _ = await process.communicate()
+            link = SlowLine(host.address, PORT, (host.address, Folders.ssh_port), round_trip_ms / 1000, loss, sent)
+            await proxies.enter_async_context(link.open())
+        process = await asyncio.create_subprocess_exec(
+            *argv, env=scenario.environment(), stdout=asyncio.subprocess.PIPE
+        )
+        stdout, _ = await process.communicate()
     if process.returncode:
         raise SystemExit(f"the restore at {round_trip_ms} ms ended with {process.returncode}")
-    result, log = json.loads(printed), log_of(story)
+    result, log = json.loads(stdout), log_of(scenario)
     trips = round_trips(log, round_trip_ms / 1000) if round_trip_ms else Counter()
     seen = {part: questions(sent, *span, round_trip_ms / 1000) for part, span in spans(log).items()}
     return Round(result["outage_s"], result["total_s"], seconds(log), trips, seen)
 
 
-def log_of(story: Story) -> Path:
-    return story.cluster.laptop / "calls.jsonl"
+def log_of(scenario: Story) -> Path:
+    return scenario.cluster.laptop / "calls.jsonl"
 
 
-async def measure(folder: Path) -> None:
-    cluster = Cluster(Folders(folder, hosts(Folders.subnet)))
-    story, load_before = Story(cluster, KEYS), load()
+async def measure(directory: Path) -> None:
+    cluster = Cluster(Folders(directory, hosts(Folders.subnet)))
+    scenario, load_before = Story(cluster, KEYS), load()
     try:
-        await story.bring_up()
-        known = cluster.ssh / "known_hosts"
-        known.write_text(known.read_text() + known.read_text().replace(f"]:{Folders.ssh_port}", f"]:{PORT}"))
-        await story.write_and_back_up()
-        rounds = [{line: await restore(story, *line) for line in LINES} for _ in range(ROUNDS)]
+        await scenario.bring_up()
+        known_hosts = cluster.ssh / "known_hosts"
+        known_hosts.write_text(
+            known_hosts.read_text() + known_hosts.read_text().replace(f"]:{Folders.ssh_port}", f"]:{PORT}")
+        )
+        await scenario.write_and_back_up()
+        rounds = [{link: await restore(scenario, *link) for link in LINES} for _ in range(ROUNDS)]
     finally:
         await cluster.switch_off()
-    results = {line: sorted((it[line] for it in rounds), key=lambda it: it.outage_s)[ROUNDS // 2] for line in LINES}
+    results = {
+        link: sorted((by_link[link] for by_link in rounds), key=lambda by_link: by_link.outage_s)[ROUNDS // 2]
+        for link in LINES
+    }
     print(f"\n{describe_machine(load_before)}", times_table(results), parts_table(results), ratios(results), sep="\n\n")
 
 
@@ -115,14 +122,14 @@ def parts_table(results: Results) -> str:
 
 
 def _sums(trips: Mapping[str, int]) -> str:
-    in_outage = sum(trips[phase] for phase in OUTAGE) - 1  # phase stop begins with the hold, which precedes the outage
+    in_outage = sum(trips[phase] for phase in OUTAGE) - 1  # the stop phase starts with the hold, before the outage
     in_run = sum(number for part, number in trips.items() if part not in (BEFORE, AFTER))
     return f"{in_outage} in the outage, {in_run} in the whole run"
 
 
 def ratios(results: Results) -> str:
-    """Compare the outages, one line each."""
-    direct_s, slow_s, lossy_s, slowest_s = (results[line].outage_s for line in LINES)
+    """Return the ratios between the outages, one per line."""
+    direct_s, slow_s, lossy_s, slowest_s = (results[link].outage_s for link in LINES)
     return (
         f"ratio outage-at-150ms-vs-direct: {slow_s / direct_s:.2f}\n"
         f"ratio outage-at-600ms-vs-direct: {slowest_s / direct_s:.2f}\n"
@@ -133,8 +140,8 @@ def ratios(results: Results) -> str:
 def main() -> int:
     adopt_orphans()
     try:
-        with tempfile.TemporaryDirectory(prefix="orchestrator-line-") as folder:
-            asyncio.run(measure(Path(folder)))
+        with tempfile.TemporaryDirectory(prefix="orchestrator-line-") as directory:
+            asyncio.run(measure(Path(directory)))
     finally:
         end_descendants()
     return 0

@@ -7,7 +7,7 @@ import platform
 from pathlib import Path
 
 INSTALLED = {name: value for name, value in os.environ.items() if name != "PYTHONDONTWRITEBYTECODE"}
-"""The environment of an installed program, which has its bytecode: else Python compiles every module at each start."""
+"""An environment that allows cached bytecode, as after an installation. Otherwise every start compiles all modules."""
 
 
 def load() -> str:

@@ -1,7 +1,7 @@
 """`make bench-memory`: the laptop's anonymous memory while it reads a snapshot and copies it to three hosts.
 
-The hosts are three real sshd on loopback. The snapshots have equally many keys; the largest takes 10 GB of disk
-while it is made, and 12 GB while it is pushed.
+The hosts are three real sshd processes on loopback. All snapshots have the same number of keys. The largest needs
+10 GB of disk space while it is generated, and 12 GB while it is pushed.
 """
 
 from __future__ import annotations
@@ -45,8 +45,8 @@ class Peak:
 
 
 def measure(inventory: Path, snapshot: Path) -> Peak:
-    """Run the laptop's work on one snapshot. Raises CalledProcessError if it fails."""
-    began = time.monotonic()
+    """Read and copy one snapshot in a child process, and measure it. Raises CalledProcessError if the child fails."""
+    started = time.monotonic()
     argv = [sys.executable, "-m", "tools.bench.laptop", str(inventory), str(snapshot)]
     peak = 0
     with subprocess.Popen(argv) as process:
@@ -55,7 +55,7 @@ def measure(inventory: Path, snapshot: Path) -> Peak:
             time.sleep(SAMPLE_S)
     if process.returncode:
         raise subprocess.CalledProcessError(process.returncode, argv)
-    return Peak(snapshot.stat().st_size, peak, time.monotonic() - began)
+    return Peak(snapshot.stat().st_size, peak, time.monotonic() - started)
 
 
 def anonymous_bytes(pid: int) -> int:
@@ -71,28 +71,28 @@ def anonymous_bytes(pid: int) -> int:
 def three_hosts() -> Iterator[Path]:
     """Yield the inventory of three hosts on loopback; their files are removed after the block."""
     with tempfile.TemporaryDirectory(prefix="orchestrator-bench-") as name, ExitStack() as servers:
-        folder = Path(name)
-        folder.chmod(0o755)  # a login reads its keys there
+        directory = Path(name)
+        directory.chmod(0o755)  # the login user must be able to read the keys
         hosts = {}
         for host in HOSTS:
-            server = Sshd.make(folder / host)
+            server = Sshd.make(directory / host)
             servers.callback(server.stop)
             hosts[host] = {
                 "address": "127.0.0.1",
                 "port": server.port,
                 "key": str(server.key),
                 "known_hosts": [str(server.known_hosts)],
-                "paths": {"state": str(folder / host / "state")},
+                "paths": {"state": str(directory / host / "state")},
             }
-        inventory = folder / "inventory.yml"
+        inventory = directory / "inventory.yml"
         inventory.write_text(yaml.safe_dump(_INVENTORY | {"masters": {"hosts": hosts}}))
         yield inventory
 
 
 def spread(peaks: list[Peak]) -> float:
-    """Return the largest figure divided by the smallest."""
-    figures = [peak.anonymous_bytes for peak in peaks]
-    return max(figures) / min(figures)
+    """Return the largest peak divided by the smallest."""
+    sizes = [peak.anonymous_bytes for peak in peaks]
+    return max(sizes) / min(sizes)
 
 
 def main() -> int:

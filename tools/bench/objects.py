@@ -1,6 +1,7 @@
 """`make bench-objects`: `recover` against `kubectl create`, and `snapshot diff` against `inspect`.
 
-Both create the same ConfigMaps on a real control plane on loopback, each in a namespace that does not exist.
+`recover` and `kubectl create` create the same ConfigMaps on a real control plane on loopback, each in a namespace that
+does not exist yet.
 """
 
 from __future__ import annotations
@@ -28,11 +29,11 @@ OURS = (sys.executable, "-m", "orchestrator")
 def seconds(*argv: str | Path, path: str = "") -> tuple[float, float]:
     """Return the wall clock and CPU time of a command."""
     environment = INSTALLED | {"PATH": f"{path}:{os.environ['PATH']}"} if path else INSTALLED
-    before, began = os.times(), time.monotonic()
+    before, started = os.times(), time.monotonic()
     subprocess.run(argv, check=True, stdout=subprocess.DEVNULL, env=environment)
     after = os.times()
     cpu_s = after.children_user + after.children_system - before.children_user - before.children_system
-    return time.monotonic() - began, cpu_s
+    return time.monotonic() - started, cpu_s
 
 
 def manifests(path: Path, namespace: str, texts: Iterable[str]) -> Path:
@@ -45,20 +46,20 @@ def manifests(path: Path, namespace: str, texts: Iterable[str]) -> Path:
     return path
 
 
-def recovery(folder: Path) -> None:
-    programs = build_kubernetes(Versions())
-    with ControlPlane(folder, programs) as plane:
-        kubectl = (programs["kubectl"], f"--kubeconfig={plane.kubeconfig}", "create", "--filename")
+def recovery(directory: Path) -> None:
+    binaries = build_kubernetes(Versions())
+    with ControlPlane(directory, binaries) as plane:
+        kubectl = (binaries["kubectl"], f"--kubeconfig={plane.kubeconfig}", "create", "--filename")
         ballast = (base64.b64encode(os.urandom(750_000)).decode() for _ in range(BALLAST_MB))
-        seconds(*kubectl, manifests(folder / "ballast.json", "ballast", ballast))
-        theirs_s, _ = seconds(*kubectl, manifests(folder / "shop.json", "shop", ["x" * 1000] * OBJECTS))
-        snapshot = plane.snapshot(folder / "snapshot.db")
+        seconds(*kubectl, manifests(directory / "ballast.json", "ballast", ballast))
+        kubectl_s, _ = seconds(*kubectl, manifests(directory / "shop.json", "shop", ["x" * 1000] * OBJECTS))
+        snapshot = plane.snapshot(directory / "snapshot.db")
         plane.kubectl("delete", "namespace", "shop", "--timeout=300s")
         options = ("--kubeconfig", plane.kubeconfig, "--snapshot", snapshot, "-n", "shop", "--confirm", NAME)
-        ours_s, _ = seconds(*OURS, "recover", *options, path=str(programs["kubectl"].parent))
-        found = plane.kubectl("get", "configmaps", "--namespace=shop", "--output=name").count("/object-")
-    print(f"{found:,} objects out of {snapshot.stat().st_size / 1e6:.0f} MB: ", end="")
-    print(f"recover {ours_s:.1f} s, kubectl create {theirs_s:.1f} s, ratio {ours_s / theirs_s:.2f}")
+        recover_s, _ = seconds(*OURS, "recover", *options, path=str(binaries["kubectl"].parent))
+        recovered = plane.kubectl("get", "configmaps", "--namespace=shop", "--output=name").count("/object-")
+    print(f"{recovered:,} objects out of {snapshot.stat().st_size / 1e6:.0f} MB: ", end="")
+    print(f"recover {recover_s:.1f} s, kubectl create {kubectl_s:.1f} s, ratio {recover_s / kubectl_s:.2f}")
 
 
 def difference() -> None:
@@ -71,8 +72,8 @@ def difference() -> None:
 
 def main() -> int:
     print(describe_machine(load()))
-    with tempfile.TemporaryDirectory() as folder:
-        recovery(Path(folder))
+    with tempfile.TemporaryDirectory() as directory:
+        recovery(Path(directory))
     difference()
     return 0
 

@@ -1,7 +1,7 @@
-"""An outside view of a restore: when the first service went down, and when the last member had the right data again.
+"""Observe a restore from outside: when the first service stopped, and when the last member had the right data.
 
-It asks systemd and the members' peer ports, and knows nothing about the contender. All times are seconds of the
-monotonic clock, which the lab's hosts share with this machine.
+The observer queries systemd and the members' peer ports, and does not know which tool runs the restore. All times are
+seconds on the monotonic clock, which the lab's hosts share with this machine.
 """
 
 from __future__ import annotations
@@ -22,10 +22,10 @@ POLL_S = 0.2
 
 @dataclass(frozen=True, slots=True)
 class Seen:
-    """The times that an observer saw.
+    """The times that the observer recorded.
 
     ``stopped_s``: the agent of the first master left the active state; ``quiet_s``: the last runtime was down;
-    ``started_s``: the last agent was up again; ``restored_s``: the last member showed the snapshot's HashKV.
+    ``started_s``: the last agent was up again; ``restored_s``: the last member reported the snapshot's HashKV.
     """
 
     stopped_s: float
@@ -41,15 +41,15 @@ class Seen:
 @dataclass(slots=True)
 class Observer:
     cluster: Cluster
-    _over: threading.Event = field(default_factory=threading.Event)
-    _gone: set[str] = field(default_factory=set)
+    _finished: threading.Event = field(default_factory=threading.Event)
+    _went_down: set[str] = field(default_factory=set)
     _restored_s: dict[str, float] = field(default_factory=dict)
 
     def seen(self) -> Seen:
-        """Return what happened. Raises LabError if a member was never down, or did not return with the right data."""
+        """Return the recorded times. Raises LabError unless every member went down and returned with the right data."""
         for master in MASTERS:
             if master.name not in self._restored_s:
-                raise LabError(f"{master.name} was not seen to go and to come back restored")
+                raise LabError(f"{master.name} was not seen going down and coming back restored")
         agents = [self._unit_times(master.name, "kublr.service") for master in MASTERS]
         runtimes = [self._unit_times(master.name, "docker.service") for master in MASTERS]
         return Seen(
@@ -66,24 +66,24 @@ class Observer:
 
     def watch(self, host: str) -> None:
         """Poll one member until it has been down and is back with the right data."""
-        while not self._over.is_set() and host not in self._restored_s:
+        while not self._finished.is_set() and host not in self._restored_s:
             try:
-                shown = self.cluster.lab.hashkv(host, self.cluster.revision).hash
+                reported_hash = self.cluster.lab.hashkv(host, self.cluster.revision).hash
             except (OSError, http.client.HTTPException):
-                self._gone.add(host)
+                self._went_down.add(host)
             except LabError:
-                pass  # it answers, but not at this revision
+                pass  # the member responds, but does not have this revision
             else:
-                if host in self._gone and shown == self.cluster.hash_kv:
+                if host in self._went_down and reported_hash == self.cluster.hash_kv:
                     self._restored_s[host] = time.monotonic()
-            self._over.wait(POLL_S)
+            self._finished.wait(POLL_S)
 
     def stop(self) -> None:
-        """Ask every member once more, then end."""
+        """Give the watchers a few more polls to see every member restored, then stop them."""
         deadline = time.monotonic() + 10 * POLL_S
         while len(self._restored_s) < len(MASTERS) and time.monotonic() < deadline:
             time.sleep(POLL_S)
-        self._over.set()
+        self._finished.set()
 
 
 @contextmanager

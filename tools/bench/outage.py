@@ -1,12 +1,13 @@
-"""`make bench-outage`: the outage of a restore, and of a plain stop and start, in one run.
+"""`make bench-outage`: compare the outage of a restore with baselines and with a plain stop and start.
 
-The restores: aided and manual by the product, aided by scripted steps, and aided by Ansible. Three masters, a snapshot
-of 412 MB with 100,000 keys. The contenders take turns, each on the same data, ROUNDS times (3). LAB and LAB_SUBNET
-select the lab; it is removed at the end unless it was up before, and then keeps the bench's data.
+The variants are the product's aided and manual strategies, and the aided restore as scripted steps and as an Ansible
+playbook. The cluster has three masters and a 412 MB snapshot with 100,000 keys. The variants take turns on the same
+data, ROUNDS times (3). LAB and LAB_SUBNET select the lab. The lab is removed at the end, unless it was already up; in
+that case it keeps the benchmark's data.
 
-The manual strategy restores before it stops anything. To a stop and start it adds the proof that everything is down,
-two renames with their barriers, and the proof of the result. It regains that time by stopping the leader last: a
-leader that stops with its followers often waits for a successor.
+The manual strategy restores before it stops anything. Compared with a stop and start, it adds the proof that
+everything is down, two renames with their barriers, and the proof of the result. It regains that time by stopping the
+leader last, because a leader that stops together with its followers often waits for a successor.
 """
 
 from __future__ import annotations
@@ -35,15 +36,15 @@ CONTENDERS: dict[str, Contender] = {
 
 
 def play(cluster: Cluster, name: str) -> Round:
-    """Run one restore by one contender on a reset cluster. Raises LabError if it failed or was not seen to succeed."""
+    """Reset the cluster and run one variant. Raises LabError if it fails or the observer does not see it succeed."""
     cluster.reset()
-    wanted = cluster.expecting_present_data() if name == STOP_START else cluster
-    with observing(wanted) as observer:
-        claimed = CONTENDERS[name](cluster)
-    seen = observer.seen()
+    expected = cluster.expecting_present_data() if name == STOP_START else cluster
+    with observing(expected) as observer:
+        reported = CONTENDERS[name](cluster)
+    observed = observer.seen()
     # Ansible reports no times: its outage ends with its playbook.
-    outage_s = claimed.ended_s - seen.stopped_s if claimed.outage_s is None else claimed.outage_s
-    return Round(name, outage_s - claimed.dwell_s, claimed.dwell_s, seen)
+    outage_s = reported.ended_s - observed.stopped_s if reported.outage_s is None else reported.outage_s
+    return Round(name, outage_s - reported.dwell_s, reported.dwell_s, observed)
 
 
 def main() -> int:
@@ -54,13 +55,13 @@ def main() -> int:
         ansible_setup.install(lab)
         cluster = seed_cluster(lab)
         load_before = load()
-        played = play_by_turns(CONTENDERS, partial(play, cluster), int(os.environ.get("ROUNDS", "3")))
+        results = play_by_turns(CONTENDERS, partial(play, cluster), int(os.environ.get("ROUNDS", "3")))
     except LabError as error:
         print(f"error: {error}\nnext: make lab-down, then make bench-outage", file=sys.stderr)
         return 1
     print(describe_machine(load_before))
     print(f"snapshot: {cluster.snapshot.stat().st_size:,} bytes, {KEYS:,} keys; {ansible_setup.version()}")
-    print(f"\n{table(played)}\n\n{ratios(played)}")
+    print(f"\n{table(results)}\n\n{ratios(results)}")
     if not was_up:
         lab.down()
     return 0

@@ -1,6 +1,6 @@
-"""The figures of `make bench-outage`: one round, the ratios and the table.
+"""The results of `make bench-outage`: single rounds, ratios and the table.
 
-All figures are seconds. The *outage* is each contender's own figure:
+All values are seconds. The *outage* is defined separately for each variant:
 
 - orchestrator: from the first stopped service to the last ready API server, without the dwell.
 - Scripted steps: from the first command to the last correct response.
@@ -32,7 +32,7 @@ RATIOS = (
 
 @dataclass(frozen=True, slots=True)
 class Round:
-    """One restore. ``outage_s`` is the contender's own figure without ``dwell_s``, ``seen`` what the observer saw."""
+    """One restore. ``outage_s`` is the reported outage without ``dwell_s``; ``seen`` has the observer's times."""
 
     contender: str
     outage_s: float
@@ -43,36 +43,37 @@ class Round:
         return f"{self.contender}: outage {self.outage_s:.1f} s, seen from outside {self.seen.outage_s:.1f} s"
 
 
-def ratios(played: Sequence[Round]) -> str:
-    """Compare the medians of the contenders' own outages, one line each."""
+def ratios(results: Sequence[Round]) -> str:
+    """Return the ratios between the median reported outages, one per line."""
     return "\n".join(
-        f"ratio {name}: {_median(played, contender) / _median(played, other):.2f}" for name, contender, other in RATIOS
+        f"ratio {name}: {_median(results, variant) / _median(results, baseline):.2f}"
+        for name, variant, baseline in RATIOS
     )
 
 
-def _median(played: Sequence[Round], contender: str) -> float:
-    return statistics.median(one.outage_s for one in played if one.contender == contender)
+def _median(results: Sequence[Round], variant: str) -> float:
+    return statistics.median(result.outage_s for result in results if result.contender == variant)
 
 
-def table(played: Sequence[Round]) -> str:
-    """Return the table, one row per contender: the outage, the dwell, and what the observer saw."""
+def table(results: Sequence[Round]) -> str:
+    """Return a Markdown table with one row per variant: the outage, the dwell, and the observer's times."""
     rows = [
-        "| contender | outage min | median | max | dwell | seen from outside | stop | work | start |",
+        "| variant | outage min | median | max | dwell | seen from outside | stop | work | start |",
         "| --- | --: | --: | --: | --: | --: | --: | --: | --: |",
     ]
-    for contender in dict.fromkeys(one.contender for one in played):
-        mine = [one for one in played if one.contender == contender]
-        outages = [one.outage_s for one in mine]
-        seen = [one.seen for one in mine]
-        figures = (
+    for variant in dict.fromkeys(result.contender for result in results):
+        matching = [result for result in results if result.contender == variant]
+        outages = [result.outage_s for result in matching]
+        observed = [result.seen for result in matching]
+        values = (
             min(outages),
             statistics.median(outages),
             max(outages),
-            max(one.dwell_s for one in mine),
-            statistics.median(one.outage_s for one in seen),
-            statistics.median(one.quiet_s - one.stopped_s for one in seen),
-            statistics.median(one.started_s - one.quiet_s for one in seen),
-            statistics.median(one.restored_s - one.started_s for one in seen),
+            max(result.dwell_s for result in matching),
+            statistics.median(result.outage_s for result in observed),
+            statistics.median(result.quiet_s - result.stopped_s for result in observed),
+            statistics.median(result.started_s - result.quiet_s for result in observed),
+            statistics.median(result.restored_s - result.started_s for result in observed),
         )
-        rows.append(f"| {contender} | " + " | ".join(f"{figure:.1f}" for figure in figures) + " |")
+        rows.append(f"| {variant} | " + " | ".join(f"{value:.1f}" for value in values) + " |")
     return "\n".join(rows)

@@ -1,9 +1,9 @@
-"""`make bench-packed`: what a packed backup and a salvage cost, against the plain tools, on a snapshot of 400 MB.
+"""`make bench-packed`: the cost of a compressed backup and of a salvage, for a 400 MB snapshot.
 
-A packed source is unpacked once, into a private file: that is compared with `gunzip` and `zstd -d`. A salvage runs on
-the data of a member that is down, with the product's own script: that is compared with `etcdctl snapshot save` of the
-same member while it serves. The salvage copies the data, replays the WAL and hashes the result. All write to the same
-disk. The figures are medians of the wall clock.
+The product decompresses a source once, into a private file; the baselines are `gunzip` and `zstd -d`. A salvage runs
+the product's script on the data of a stopped member: it copies the data, replays the WAL and hashes the result. Its
+baseline is `etcdctl snapshot save` on the same member while it is running. All variants write to the same disk. The
+results are median wall-clock times.
 """
 
 from __future__ import annotations
@@ -34,28 +34,28 @@ SAVE, SALVAGE = "etcdctl snapshot save", "salvage"
 
 def main() -> int:
     snapshot, before = make_snapshot(SNAPSHOTS, keys=KEYS, value_bytes=VALUE_BYTES), load()
-    with tempfile.TemporaryDirectory(dir=SNAPSHOTS) as folder:
-        found = _packed(snapshot, Path(folder)) | _salvaged(snapshot, Path(folder))
+    with tempfile.TemporaryDirectory(dir=SNAPSHOTS) as directory:
+        times = _time_decompression(snapshot, Path(directory)) | _time_salvage(snapshot, Path(directory))
     print(describe_machine(before))
     print(f"snapshot: {snapshot.stat().st_size:,} bytes, {KEYS:,} keys; medians of {ROUNDS} rounds")
     print("\n| what | time |\n| --- | --: |")
-    for name, took_s in found.items():
+    for name, took_s in times.items():
         print(f"| {name} | {took_s:.1f} s |")
     print()
-    for ours, theirs in (*((f"packed with {name}", f"{name} -d") for name in PACKERS), (SALVAGE, SAVE)):
-        print(f"ratio {ours} / {theirs}: {found[ours] / found[theirs]:.2f}")
+    for ours, baseline in (*((f"orchestrator, {name}", f"{name} -d") for name in PACKERS), (SALVAGE, SAVE)):
+        print(f"ratio {ours} / {baseline}: {times[ours] / times[baseline]:.2f}")
     return 0
 
 
-def _packed(snapshot: Path, folder: Path) -> dict[str, float]:
-    contenders: dict[str, Callable[[], object]] = {}
-    part = folder / "part"
-    for name, words in PACKERS.items():
-        packed = folder / f"packed.{name}"
-        _run([*words, str(snapshot)], packed)
-        contenders[f"{name} -d"] = partial(_run, [name, "-dc", str(packed)], part)
-        contenders[f"packed with {name}"] = partial(unpack, packed, part, packed.name)
-    return _medians(contenders)
+def _time_decompression(snapshot: Path, directory: Path) -> dict[str, float]:
+    variants: dict[str, Callable[[], object]] = {}
+    part = directory / "part"
+    for name, argv in PACKERS.items():
+        compressed = directory / f"packed.{name}"
+        _run([*argv, str(snapshot)], compressed)
+        variants[f"{name} -d"] = partial(_run, [name, "-dc", str(compressed)], part)
+        variants[f"orchestrator, {name}"] = partial(unpack, compressed, part, compressed.name)
+    return _medians(variants)
 
 
 def _run(argv: list[str], target: Path) -> None:
@@ -63,31 +63,31 @@ def _run(argv: list[str], target: Path) -> None:
         subprocess.run(argv, stdout=file, check=True)
 
 
-def _salvaged(snapshot: Path, folder: Path) -> dict[str, float]:
-    host = FakeHost(folder / "host", SHELLS["dash"]).prepare()
+def _time_salvage(snapshot: Path, directory: Path) -> dict[str, float]:
+    host = FakeHost(directory / "host", SHELLS["dash"]).prepare()
     (member,) = snapshots.members(MEMBER)
     snapshots.restore(snapshot, member, host.member.parent, "bench")
-    saved = folder / "saved.db"
+    saved = directory / "saved.db"
     times: dict[str, list[float]] = {SAVE: [], SALVAGE: []}
     for _ in range(ROUNDS):
         with snapshots.running(member, host.member.parent):
-            times[SAVE].append(_took_s(lambda: snapshots.save(member, saved)))
-        times[SALVAGE].append(_took_s(lambda: salvage(host, Tools()).check_returncode()))
+            times[SAVE].append(_duration_s(lambda: snapshots.save(member, saved)))
+        times[SALVAGE].append(_duration_s(lambda: salvage(host, Tools()).check_returncode()))
         saved.unlink()
         shutil.rmtree(host.folder)
         host.prepare()
-    return {name: statistics.median(each) for name, each in times.items()}
+    return {name: statistics.median(samples) for name, samples in times.items()}
 
 
-def _medians(contenders: dict[str, Callable[[], object]]) -> dict[str, float]:
-    times = [{name: _took_s(run) for name, run in contenders.items()} for _ in range(ROUNDS)]
-    return {name: statistics.median(one[name] for one in times) for name in contenders}
+def _medians(variants: dict[str, Callable[[], object]]) -> dict[str, float]:
+    times = [{name: _duration_s(run) for name, run in variants.items()} for _ in range(ROUNDS)]
+    return {name: statistics.median(round_times[name] for round_times in times) for name in variants}
 
 
-def _took_s(run: Callable[[], object]) -> float:
-    began_s = time.monotonic()
+def _duration_s(run: Callable[[], object]) -> float:
+    started_s = time.monotonic()
     run()
-    return time.monotonic() - began_s
+    return time.monotonic() - started_s
 
 
 if __name__ == "__main__":

@@ -1,17 +1,18 @@
-"""`make bench-real`: the outage of a restore of real Kubernetes, seen from outside, in one run on one cluster.
+"""`make bench-real`: the outage of a restore of real Kubernetes, observed from outside.
 
-The contenders: the product, scripted steps in the best known order, the same steps by Ansible, and the order of a
-peer's script. They take turns, each on a cluster that has moved on since the same backup. A round fails unless every
-API server then shows exactly the backup's objects. A cluster that was up before stays up, with the bench's data.
+The product is compared with three baselines: scripted steps in the best known order, the same steps in Ansible, and
+the order of a third-party script. The variants take turns on one cluster, which is modified after the backup before
+each round. A round fails unless every API server then serves exactly the backup's objects. A cluster that was already
+up stays up and keeps the benchmark's data.
 
-    LAYOUT    kubeadm or hybrid; the peer knows only the first
-    ROUNDS    of each contender (3)
-    MASTERS   their number (3)
-    SIZE_MB   of the backup (20)
-    DELAY_MS  added to each round trip of SSH, for every contender (0)
-    LOSS      the percentage of segments that are lost on that line (0)
-    AGAINST   some of: scripted ansible host-by-host frozen frozen-early. The last two are the product with one master
-              frozen for a minute, from phase start or from phase stop
+    LAYOUT    kubeadm or hybrid; the third-party order supports only kubeadm
+    ROUNDS    rounds per variant (3)
+    MASTERS   number of masters (3)
+    SIZE_MB   size of the backup (20)
+    DELAY_MS  delay added to each SSH round trip, for every variant (0)
+    LOSS      percentage of segments that are lost on that link (0)
+    AGAINST   any of: scripted ansible host-by-host frozen frozen-early. The last two run the product with one master
+              frozen for a minute, beginning in the start phase or in the stop phase
 """
 
 from __future__ import annotations
@@ -63,29 +64,29 @@ CONTENDERS: dict[str, Contender] = {
     FROZEN_EARLY: partial(product_with_frozen_master, " stop.pods "),
 }
 LAYOUTS = {"kubeadm": "scripted ansible host-by-host", "hybrid": "scripted ansible"}
-"""What runs against the product, unless AGAINST says it."""
+"""The default baselines for each layout; AGAINST overrides them."""
 
 
 def seed(real: Real, size_mb: int) -> None:
-    """Create ConfigMaps of that size together, or what an earlier try left out. A ConfigMap holds at most 1 MiB."""
-    there = _ballast(real)
+    """Create ConfigMaps with a total size of ``size_mb``, skipping existing ones. Each can hold at most 1 MiB."""
+    existing = _ballast(real)
     real.wait(lambda: _apply(real, {"kind": "Namespace", "metadata": {"name": NAMESPACE}}), "namespace")
     for number in range(size_mb * 1_000_000 // OBJECT_BYTES):
         name = f"large-{number}"
         data = {"text": secrets.token_hex(OBJECT_BYTES // 2)}
         metadata = {"name": name, "namespace": NAMESPACE, "labels": {BALLAST: ""}}
-        if name not in there:
+        if name not in existing:
             real.wait(partial(_apply, real, {"kind": "ConfigMap", "metadata": metadata, "data": data}), name)
 
 
 def _ballast(real: Real) -> set[str]:
-    """The names of the seeded ConfigMaps. For a table the API server does not send their data."""
+    """Return the names of the seeded ConfigMaps. Table output keeps the API server from sending their data."""
     table = real.kubectl("get", "configmaps", "--namespace", NAMESPACE, f"--selector={BALLAST}", "--no-headers")
     return {line.split()[0] for line in table.splitlines()}
 
 
 def _apply(real: Real, document: Mapping[str, object]) -> bool:
-    """On a busy machine etcd may time out: the same again is no other object."""
+    """Apply an object. This is idempotent, so the caller can retry if etcd times out on a busy machine."""
     return bool(
         real.kubectl(
             "apply", "--server-side", "--filename=-", stdin=json.dumps({"apiVersion": "v1", **document}).encode()
@@ -94,41 +95,43 @@ def _apply(real: Real, document: Mapping[str, object]) -> bool:
 
 
 def play(bench: Bench, name: str) -> Round:
-    """Run one restore by one contender. Raises LabError if it failed or if the cluster is not as in the backup."""
+    """Run one variant. Raises LabError if it fails or if the cluster does not match the backup afterwards."""
     scene, real = bench.scene, bench.scene.real
     if scene.texts() != scene.later:
         scene.move_on()
     ballast = _ballast(real)
     with probe(real, f"bench-{name.split(',')[0].replace(' ', '-')}") as probed:
-        claimed = CONTENDERS[name](bench)
+        reported = CONTENDERS[name](bench)
         real.wait_healthy()
-    if wrong := [f"{host.name}: {it}" for host in real.hosts.servers for it in scene.differs(host.name)]:
-        raise LabError(f"{name} did not bring the backup back:\n" + "\n".join(wrong[:10]))
+    if differences := [
+        f"{host.name}: {difference}" for host in real.hosts.servers for difference in scene.differs(host.name)
+    ]:
+        raise LabError(f"{name} did not bring the backup back:\n" + "\n".join(differences[:10]))
     if lost := ballast - _ballast(real):
         raise LabError(f"{name} has lost {len(lost)} large ConfigMaps")
     assert probed.summary
-    return Round(name, claimed.outage_s, probed.summary, claimed.proof_s)
+    return Round(name, reported.outage_s, probed.summary, reported.proof_s)
 
 
 @contextmanager
-def _line(real: Real, folder: Path, delay_ms: int, loss_percent: int) -> Iterator[str]:
-    """Yield an ssh_config that leads to every host over such a line."""
+def _slow_link(real: Real, directory: Path, delay_ms: int, loss_percent: int) -> Iterator[str]:
+    """Yield an ssh_config that reaches every host through a proxy with the given delay and loss."""
     if not delay_ms:
         yield "none"
         return
     proxies = {address: f"127.0.2.{number}" for number, address in enumerate(real.machines.addresses.values(), 1)}
     entry = "Host {0}\n  HostKeyAlias {0}\n  HostName {1}\n  Port {2}\n"
-    (folder / "ssh_config").write_text("".join(entry.format(*pair, PROXY_PORT) for pair in proxies.items()))
+    (directory / "ssh_config").write_text("".join(entry.format(*pair, PROXY_PORT) for pair in proxies.items()))
     slow = (delay_ms / 1000, loss_percent / 100)
     with in_background(SlowLine(proxy, PROXY_PORT, (host, SSH_PORT), *slow) for host, proxy in proxies.items()):
-        yield str(folder / "ssh_config")
+        yield str(directory / "ssh_config")
 
 
 def _cluster() -> Real:
-    """The chosen cluster. Raises LabError if no contender is written for its layout."""
+    """Return the cluster that the environment selects. Raises LabError if its layout has no baselines."""
     real = Real.from_environment()
     if real.layout.name not in LAYOUTS:
-        raise LabError(f"no bench for the layout {real.layout.name} (has {', '.join(LAYOUTS)})")
+        raise LabError(f"no benchmark for the layout {real.layout.name} (supported: {', '.join(LAYOUTS)})")
     hosts = Hosts.stacked(int(os.environ.get("MASTERS") or 3))
     return replace(real, machines=replace(real.machines, hosts=hosts))
 
@@ -141,16 +144,16 @@ def main() -> int:
         was_up = real.is_up()
         real.up()
         seed(real, size_mb)
-        against = [SHORT[name] for name in (os.environ.get("AGAINST") or LAYOUTS[real.layout.name]).split()]
-        if ANSIBLE in against:
+        baselines = [SHORT[name] for name in (os.environ.get("AGAINST") or LAYOUTS[real.layout.name]).split()]
+        if ANSIBLE in baselines:
             run(["sh", str(LAB_FILES / "image.sh")])  # one of its images has Ansible's Python
             ansible_setup.install(real.machines, real.hosts.masters)
-        with tempfile.TemporaryDirectory() as folder:
+        with tempfile.TemporaryDirectory() as directory:
             scene = Scene(real)
-            scene.prepare(Laptop(Path(folder, "home"), None), Path(folder))
+            scene.prepare(Laptop(Path(directory, "home"), None), Path(directory))
             load_before = load()
-            with _line(real, Path(folder), delay_ms, loss) as ssh_config:
-                played = play_by_turns((OURS, *against), partial(play, Bench(scene, ssh_config)), rounds)
+            with _slow_link(real, Path(directory), delay_ms, loss) as ssh_config:
+                results = play_by_turns((OURS, *baselines), partial(play, Bench(scene, ssh_config)), rounds)
             size = scene.backup.stat().st_size
     except LabError as error:
         print(f"error: {error}\nnext: make real-down, then make bench-real", file=sys.stderr)
@@ -160,7 +163,7 @@ def main() -> int:
     print(f"cluster: {real.layout.name}, {len(real.hosts.masters)} masters, {versions}; snapshot: {size:,} bytes")
     if delay_ms:
         print(f"link: {delay_ms} ms added to each round trip, {loss} % of segments lost")
-    print(f"\n{table(played)}\n\n{ratios(played)}")
+    print(f"\n{table(results)}\n\n{ratios(results)}")
     if not was_up:
         real.down()
     return 0

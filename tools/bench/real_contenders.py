@@ -1,6 +1,6 @@
-"""Contenders for a restore of real Kubernetes: the product, scripted steps, Ansible, and a peer's order.
+"""The restores that `make bench-real` compares: the product, scripted steps, Ansible, and a third-party order.
 
-Each begins with the snapshot known on the laptop. What can be done while the cluster still serves is done before.
+Each variant starts with the snapshot on the laptop, and does as much as possible while the cluster is still serving.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ FROZEN_S = 60.0
 
 @dataclass(frozen=True, slots=True)
 class Bench:
-    """What all contenders start from: a scene that has moved on since its backup, and their ssh_config."""
+    """The starting point of every variant: a cluster that has changed since its backup, and the ssh_config to use."""
 
     scene: Scene
     ssh_config: str
@@ -48,16 +48,16 @@ class Bench:
 
     @property
     def ssh_options(self) -> tuple[str, ...]:
-        folder = self.scene.real.folder
+        directory = self.scene.real.folder
         return (
-            "-F", self.ssh_config, "-i", str(folder / "id_ed25519"), "-o", "IdentitiesOnly=yes",
-            "-o", f"UserKnownHostsFile={folder / 'known_hosts'}",
+            "-F", self.ssh_config, "-i", str(directory / "id_ed25519"), "-o", "IdentitiesOnly=yes",
+            "-o", f"UserKnownHostsFile={directory / 'known_hosts'}",
         )  # fmt: skip
 
 
 @dataclass(frozen=True, slots=True)
 class Claimed:
-    """What a contender tells of itself: its outage, and the time from the return key to its proof, if it has them."""
+    """What a variant measured itself, if anything: its outage, and the time from pressing Enter to its proof."""
 
     outage_s: float | None = None
     proof_s: float | None = None
@@ -67,78 +67,79 @@ Contender = Callable[[Bench], Claimed]
 
 
 def product(bench: Bench) -> Claimed:
-    """Run `orchestrator restore` as an operator types it."""
+    """Run `orchestrator restore` as an operator would."""
     restore = bench.scene.restore_by(bench.inventory())
-    with tempfile.TemporaryDirectory() as home, Laptop(Path(home), None).start(*restore, "--json") as it:
-        began_s = time.monotonic()
-        it.until(" api: ")
-        proof_s, ended = time.monotonic() - began_s, it.end()
-    if ended.code != 0:
-        raise LabError(str(ended))
-    return Claimed(float(json.loads(ended.out)["outage_s"]), proof_s)
+    with tempfile.TemporaryDirectory() as home, Laptop(Path(home), None).start(*restore, "--json") as process:
+        started_s = time.monotonic()
+        process.until(" api: ")
+        proof_s, result = time.monotonic() - started_s, process.end()
+    if result.code != 0:
+        raise LabError(str(result))
+    return Claimed(float(json.loads(result.out)["outage_s"]), proof_s)
 
 
-def product_with_frozen_master(words: str, bench: Bench) -> Claimed:
-    """The same with `late_master: quorum`. The last master freezes when the run prints these words, and `resume`
-    restores it."""
+def product_with_frozen_master(trigger: str, bench: Bench) -> Claimed:
+    """Run the product with `late_master: quorum` while one master freezes.
+
+    The last master freezes when the run prints ``trigger``. `resume` then restores that master.
+    """
     scene, faults = bench.scene, Faults(bench.scene.real)
     inventory = bench.inventory(late_master="quorum")
     with tempfile.TemporaryDirectory() as home:
         laptop = Laptop(Path(home), None)
         with laptop.start(*scene.restore_by(inventory)) as process:
-            process.until(words)
-            faults.begin(Fault(FREEZE, scene.real.hosts.masters[-1].name, words.strip(" :"), 0, FROZEN_S))
-            partly = process.end()
+            process.until(trigger)
+            faults.begin(Fault(FREEZE, scene.real.hosts.masters[-1].name, trigger.strip(" :"), 0, FROZEN_S))
+            partial_run = process.end()
         faults.wait()
         resumed = laptop.run("resume", "-i", inventory)
-    if (partly.code, resumed.code) != (10, 0):
-        raise LabError(f"{partly}\n{resumed}")
+    if (partial_run.code, resumed.code) != (10, 0):
+        raise LabError(f"{partial_run}\n{resumed}")
     return Claimed()
 
 
 def scripted_steps(bench: Bench) -> Claimed:
-    """Run every step on all masters at once, and the next when all have done it; stop etcd's leader last, and start
-    etcd one by one.
+    """Run each step on all masters in parallel, except that etcd's leader stops last and members start one by one.
 
-    The connections are open beforehand. Unlike the product, the script claims nothing, takes no safety snapshot, holds
-    nothing down, proves nothing and cannot be resumed.
+    The connections are opened beforehand. Unlike the product, the script takes no claim and no safety snapshot, holds
+    no services down, proves nothing, and cannot be resumed.
     """
-    real, todo = bench.scene.real, steps(bench.scene)
+    real, scripts = bench.scene.real, steps(bench.scene)
     leader, masters = real.leader(), [master.name for master in real.hosts.masters]
-    _bring(bench)
+    _copy_files(bench)
     with warm_shells(bench.logins, bench.ssh_options) as shells:
-        for master, script in todo.beside.items():
+        for master, script in scripts.beside.items():
             shells(script, master)
-        shells(todo.withdraw)
-        shells(todo.end_clients)
-        shells(todo.stop, *(master for master in masters if master != leader))
-        shells(todo.stop, leader)
-        shells(todo.swap)
-        for master, script in todo.start.items():
+        shells(scripts.withdraw)
+        shells(scripts.end_clients)
+        shells(scripts.stop, *(master for master in masters if master != leader))
+        shells(scripts.stop, leader)
+        shells(scripts.swap)
+        for master, script in scripts.start.items():
             shells(script, master)
-        shells(todo.clients_back)
+        shells(scripts.clients_back)
         _wait_ready(bench)
     restart_workers(bench)
     return Claimed()
 
 
 def ansible(bench: Bench) -> Claimed:
-    """Run the same steps by a playbook, one task per step; every connection is open before the outage."""
-    real, todo = bench.scene.real, steps(bench.scene)
-    _bring(bench)
+    """Run the scripted steps as a playbook, one task per step. Every connection is opened before the outage."""
+    real, scripts = bench.scene.real, steps(bench.scene)
+    _copy_files(bench)
     hosts = {
         name: {
             "ansible_host": login.address,
             "ansible_user": login.user,
-            "beside": todo.beside[name],
-            "start": todo.start[name],
+            "beside": scripts.beside[name],
+            "start": scripts.start[name],
         }
         for name, login in bench.logins.items()
     }
     variables = {
         "ansible_ssh_common_args": " ".join(bench.ssh_options),
         "leader": real.leader(),
-        **{name: getattr(todo, name) for name in ("withdraw", "end_clients", "stop", "swap", "clients_back")},
+        **{name: getattr(scripts, name) for name in ("withdraw", "end_clients", "stop", "swap", "clients_back")},
     }
     play_book(PLAYBOOK, {"masters": {"hosts": hosts, "vars": variables}})
     _wait_ready(bench)
@@ -151,7 +152,7 @@ def _wait_ready(bench: Bench) -> None:
     real.wait(lambda: all(real.ready(host.name) for host in real.hosts.servers), "every API server")
 
 
-def _bring(bench: Bench) -> None:
+def _copy_files(bench: Bench) -> None:
     """Put the snapshot and etcdutl on every master."""
     machines, tool = bench.scene.real.machines, bench.scene.real.folder / "bin" / "etcdutl"
 
@@ -163,7 +164,7 @@ def _bring(bench: Bench) -> None:
 
 
 def restart_workers(bench: Bench) -> None:
-    """Restart the workers' kubelets, as every contender does after the masters."""
+    """Restart the workers' kubelets, which every variant does after it has restored the masters."""
     hosts = bench.scene.real.hosts
     each(hosts.workers, lambda host: bench.scene.real.machines.exec(host.name, ["systemctl", "restart", "kubelet"]))
 
@@ -172,40 +173,42 @@ _KILL = f"systemctl stop kubelet; pkill -9 -x '{API}|etcd'; true"
 
 
 def force_and_one_host_after_the_other(bench: Bench) -> Claimed:
-    """Play the order of Oracle MAA's maak8-etcd-restore.sh (oracle-samples/maa, 2935c69e), with its transfers.
+    """Follow the order and the transfers of Oracle MAA's maak8-etcd-restore.sh (oracle-samples/maa, 2935c69e).
 
-    Every host in turn: kubelet stopped, the control plane killed by SIGKILL. Then every host in turn: the old data
-    packed and fetched, the member restored on the laptop, packed, sent, unpacked and copied, kubelet started. Each
-    command is a connection of its own. Its etcdctl is etcdutl here, because etcdctl 3.6 restores no snapshot; left out
-    are its copies of /etc/kubernetes, its waits of 20 s between looks at the end, and its restarts of pods.
+    First, on one host after another, stop the kubelet and kill the control plane with SIGKILL. Then, again host by
+    host, archive and fetch the old data, restore the member on the laptop, send it as an archive, unpack it, and start
+    the kubelet. Each command opens its own connection.
+
+    This version uses etcdutl instead of etcdctl, because etcdctl 3.6 cannot restore snapshots. It omits the original's
+    copies of /etc/kubernetes, its 20 s waits between the final checks, and its pod restarts.
     """
     real, addresses = bench.scene.real, bench.scene.real.machines.addresses
 
     def ssh(host: str, script: str) -> None:
         run(["ssh", *bench.ssh_options, f"root@{addresses[host]}", script])
 
-    with tempfile.TemporaryDirectory() as folder:
-        new = {master.name: Path(folder, f"{master.name}.etcd") for master in real.hosts.masters}
-        words = {host: restore_words(bench.scene, host, str(bench.scene.backup), str(new[host])) for host in new}
+    with tempfile.TemporaryDirectory() as directory:
+        new = {master.name: Path(directory, f"{master.name}.etcd") for master in real.hosts.masters}
+        arguments = {host: restore_words(bench.scene, host, str(bench.scene.backup), str(new[host])) for host in new}
         for host in new:
             ssh(host, _KILL)
         for host, restored in new.items():
-            _one_host(bench, ssh, host, restored, words[host])
+            _restore_host(bench, ssh, host, restored, arguments[host])
     _wait_ready(bench)
     restart_workers(bench)
     return Claimed()
 
 
-def _one_host(bench: Bench, ssh: Callable[[str, str], None], host: str, new: Path, words: list[str]) -> None:
+def _restore_host(bench: Bench, ssh: Callable[[str, str], None], host: str, new: Path, arguments: list[str]) -> None:
     address, tool = bench.scene.real.machines.addresses[host], bench.scene.real.folder / "bin" / "etcdutl"
-    old, packed = f"/tmp/old-{host}.gz", new.with_name(f"new-{host}.gz")
+    old, archive = f"/tmp/old-{host}.gz", new.with_name(f"new-{host}.gz")
     ssh(host, "systemctl stop kubelet")
     ssh(host, f"tar -czf {old} {DATA}/member 2>/dev/null && chmod +r {old}")
     run(["scp", "-q", *bench.ssh_options, f"root@{address}:{old}", str(new.parent)])
     ssh(host, f"rm -rf {DATA}/old && mkdir {DATA}/old && mv {DATA}/member {DATA}/old/")
-    run([str(tool), *words])
-    run(["tar", "-czf", str(packed), "-C", str(new), "."])
-    run(["scp", "-q", *bench.ssh_options, str(packed), f"root@{address}:/tmp"])
-    ssh(host, f"cd /tmp && tar -xzf {packed.name} && cp -R member {DATA}")
+    run([str(tool), *arguments])
+    run(["tar", "-czf", str(archive), "-C", str(new), "."])
+    run(["scp", "-q", *bench.ssh_options, str(archive), f"root@{address}:/tmp"])
+    ssh(host, f"cd /tmp && tar -xzf {archive.name} && cp -R member {DATA}")
     ssh(host, "systemctl restart kubelet")
-    ssh(host, f"rm -rf /tmp/member /tmp/{packed.name} {old}")
+    ssh(host, f"rm -rf /tmp/member /tmp/{archive.name} {old}")

@@ -1,13 +1,13 @@
-"""The figures of `make bench-real`: one round, the ratios and the table.
+"""The results of `make bench-real`: single rounds, ratios and the table.
 
-All figures are seconds, seen from outside: an observer polls each API server's `/readyz` and the control plane's
+All values are seconds, observed from outside: an observer polls each API server's `/readyz` and the control plane's
 processes ten times a second.
 
     all back      from the first failed response of any API server until all of them stay ready
-    each away     the shortest and the longest time that one API server was away
-    none answers  the time in which no API server responded
+    each down     the shortest and the longest downtime of a single API server
+    all down      the time during which no API server responded
     stopped       from the first exit of a process of the old control plane to the last
-    told          the outage in the product's own report
+    reported      the outage in the product's own report
     outlived      the rounds in which an old API server kept running beside the restored etcd
 
 The ratios for a frozen master compare only the other API servers.
@@ -30,8 +30,7 @@ BASELINES = ("scripted", "ansible", "host-by-host")
 
 @dataclass(frozen=True, slots=True)
 class Round:
-    """One restore. ``told_s`` is the contender's own figure for the outage, and ``proof_s`` the time from the
-    return key to its proof, if it has them."""
+    """One restore. ``reported_s`` and ``proof_s`` (from pressing Enter to the proof) are set only for the product."""
 
     contender: str
     told_s: float | None
@@ -40,61 +39,62 @@ class Round:
 
     @property
     def quorum_s(self) -> float:
-        """How long it took until most API servers were back."""
+        """The time until a majority of the API servers was back."""
         return statistics.median_high(self.seen.away.values())
 
     @property
     def stopped_s(self) -> float:
-        """From the first process of the old control plane that ended to the last one."""
+        """The time between the first and the last exit of a process of the old control plane."""
         ends = [life.ended for life in self.seen.old_control_plane() if life.ended is not None]
         return max(ends) - min(ends) if ends else 0.0
 
     def __str__(self) -> str:
-        told = "" if self.told_s is None else f", told {self.told_s:.1f} s"
+        reported = "" if self.told_s is None else f", reported {self.told_s:.1f} s"
         return (
-            f"{self.contender}: all back after {self.seen.every_server_s:.1f} s, stopped {self.stopped_s:.1f} s{told}"
+            f"{self.contender}: all back after {self.seen.every_server_s:.1f} s, "
+            f"stopped {self.stopped_s:.1f} s{reported}"
         )
 
 
-def ratios(played: Sequence[Round]) -> str:
-    """Compare the medians, one line each."""
+def ratios(results: Sequence[Round]) -> str:
+    """Return the ratios between the medians, one per line."""
 
     def back(name: str) -> float:
-        return _median(played, name, lambda one: one.seen.every_server_s)
+        return _median(results, name, lambda result: result.seen.every_server_s)
 
     def quorum(name: str) -> float:
-        return _median(played, name, lambda one: one.quorum_s)
+        return _median(results, name, lambda result: result.quorum_s)
 
-    there = {one.contender for one in played}
-    compared = {f"vs-{name}": back(OURS) / back(SHORT[name]) for name in BASELINES if SHORT[name] in there}
-    frozen = [name for name in ("frozen", "frozen-early") if SHORT[name] in there]
+    measured = {result.contender for result in results}
+    compared = {f"vs-{name}": back(OURS) / back(SHORT[name]) for name in BASELINES if SHORT[name] in measured}
+    frozen = [name for name in ("frozen", "frozen-early") if SHORT[name] in measured]
     compared |= {f"{name}-vs-undisturbed": quorum(SHORT[name]) / quorum(OURS) for name in frozen}
-    compared["proof-vs-outage"] = _median(played, OURS, lambda one: one.proof_s or 0.0) / back(OURS)
+    compared["proof-vs-outage"] = _median(results, OURS, lambda result: result.proof_s or 0.0) / back(OURS)
     return "\n".join(f"ratio real-{name}: {ratio:.2f}" for name, ratio in compared.items())
 
 
-def _median(played: Sequence[Round], contender: str, figure: Callable[[Round], float]) -> float:
-    return statistics.median(figure(one) for one in played if one.contender == contender)
+def _median(results: Sequence[Round], variant: str, metric: Callable[[Round], float]) -> float:
+    return statistics.median(metric(result) for result in results if result.contender == variant)
 
 
-def table(played: Sequence[Round]) -> str:
-    """Return the table, one row per contender."""
+def table(results: Sequence[Round]) -> str:
+    """Return the results as a Markdown table with one row per variant."""
     rows = [
-        "| contender | all back, min | median | max | each away | none answers | stopped | told | outlived |",
+        "| variant | all back, min | median | max | each down | all down | stopped | reported | outlived |",
         "| --- | --: | --: | --: | --: | --: | --: | --: | --: |",
     ]
-    for contender in dict.fromkeys(one.contender for one in played):
-        mine = [one for one in played if one.contender == contender]
-        back = [one.seen.every_server_s for one in mine]
-        away = [seconds for one in mine for seconds in one.seen.away.values()]
-        told = [one.told_s for one in mine if one.told_s is not None]
-        figures = (
-            *(f"{figure(back):.1f}" for figure in (min, statistics.median, max)),
-            f"{min(away):.1f} to {max(away):.1f}",
-            f"{statistics.median(one.seen.none for one in mine):.1f}",
-            f"{statistics.median(one.stopped_s for one in mine):.1f}",
-            f"{statistics.median(told):.1f}" if told else "-",
-            f"{sum(bool(one.seen.lingering()) for one in mine)} of {len(mine)}",
+    for variant in dict.fromkeys(result.contender for result in results):
+        matching = [result for result in results if result.contender == variant]
+        back = [result.seen.every_server_s for result in matching]
+        downtimes = [seconds for result in matching for seconds in result.seen.away.values()]
+        reported = [result.told_s for result in matching if result.told_s is not None]
+        cells = (
+            *(f"{metric(back):.1f}" for metric in (min, statistics.median, max)),
+            f"{min(downtimes):.1f} to {max(downtimes):.1f}",
+            f"{statistics.median(result.seen.none for result in matching):.1f}",
+            f"{statistics.median(result.stopped_s for result in matching):.1f}",
+            f"{statistics.median(reported):.1f}" if reported else "-",
+            f"{sum(bool(result.seen.lingering()) for result in matching)} of {len(matching)}",
         )
-        rows.append(f"| {contender} | {' | '.join(figures)} |")
+        rows.append(f"| {variant} | {' | '.join(cells)} |")
     return "\n".join(rows)

@@ -1,4 +1,4 @@
-"""A slow line to a host: a proxy in user space that hands on every byte late, because this kernel may lack netem."""
+"""A simulated slow link: a user-space proxy that delays every byte, because the kernel may lack netem."""
 
 from __future__ import annotations
 
@@ -13,28 +13,31 @@ _CHUNK = 1 << 16
 _SEGMENT = 1448
 """Bytes of a full TCP segment over Ethernet."""
 _RETRANSMIT_S = 0.2
-"""The least time after which Linux sends a lost segment again, added to a round trip (RFC 6298; TCP_RTO_MIN)."""
-_QUESTION = 512
+"""Linux's minimum retransmission delay, which is added to a round trip (RFC 6298; TCP_RTO_MIN)."""
+_MIN_REQUEST_BYTES = 512
 """Bytes of the shortest script. Heartbeats and SSH's own messages are shorter."""
 
 
-def questions(sent: Iterable[tuple[float, int]], began_s: float, ended_s: float, round_trip_s: float) -> int:
-    """Count the most questions in that time of which each may have waited for the answer to the one before.
+def questions(sent: Iterable[tuple[float, int]], started_s: float, ended_s: float, round_trip_s: float) -> int:
+    """Return the length of the longest chain of requests in the period that are at least one round trip apart.
 
-    The line sees no contents, so it counts a question that merely came a round trip later, too.
+    The proxy cannot see the contents, so it also counts later requests that did not depend on the previous one.
     """
-    found, answered_s = 0, began_s
+    count, answered_s = 0, started_s
     for at_s, size_bytes in sorted(sent):
-        if size_bytes >= _QUESTION and answered_s <= at_s < ended_s:
-            found, answered_s = found + 1, at_s + round_trip_s
-    return found
+        if size_bytes >= _MIN_REQUEST_BYTES and answered_s <= at_s < ended_s:
+            count, answered_s = count + 1, at_s + round_trip_s
+    return count
 
 
 @dataclass(frozen=True, slots=True)
 class SlowLine:
-    """Listens on ``address`` and ``port``, for an ``sshd``. ``round_trip_s`` is added to each question and answer.
-    ``loss`` is the share of segments that arrive at the second try only, and hold up what follows them, as with TCP.
-    ``sent`` is its log: when the laptop sent bytes, in monotonic seconds, and how many."""
+    """A proxy that listens on ``address`` and ``port`` and forwards to ``sshd``.
+
+    ``round_trip_s`` is added to each request and its response. ``loss`` is the fraction of segments that arrive only
+    after a retransmission, and delay the following ones, as in TCP. ``sent`` logs the monotonic time and the size of
+    everything that the laptop sent.
+    """
 
     address: str
     port: int
@@ -42,34 +45,34 @@ class SlowLine:
     round_trip_s: float
     loss: float = 0.0
     sent: list[tuple[float, int]] = field(default_factory=list)
-    _chance: Random = field(default_factory=lambda: Random(1))  # the same losses in each run
+    _rng: Random = field(default_factory=lambda: Random(1))  # the same losses in each run
 
     @contextlib.asynccontextmanager
     async def open(self) -> AsyncIterator[None]:
-        async with await asyncio.start_server(self._carry, self.address, self.port):
+        async with await asyncio.start_server(self._proxy, self.address, self.port):
             yield
 
-    async def _carry(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        their_reader, their_writer = await asyncio.open_connection(*self.sshd)
-        with contextlib.suppress(asyncio.CancelledError):  # at the end, by the server that is closed
-            await asyncio.gather(self._late(reader, their_writer, self.sent), self._late(their_reader, writer, []))
+    async def _proxy(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        sshd_reader, sshd_writer = await asyncio.open_connection(*self.sshd)
+        with contextlib.suppress(asyncio.CancelledError):  # the proxy is shutting down
+            await asyncio.gather(self._forward(reader, sshd_writer, self.sent), self._forward(sshd_reader, writer, []))
 
-    def _again_s(self, size_bytes: int) -> float:
-        """How much later these bytes arrive because a segment of them is lost."""
+    def _retransmit_delay_s(self, size_bytes: int) -> float:
+        """Return the extra delay of these bytes if one of their segments is lost, otherwise 0."""
         segments = -(-size_bytes // _SEGMENT)
-        is_lost = self._chance.random() > (1 - self.loss) ** segments
+        is_lost = self._rng.random() > (1 - self.loss) ** segments
         return self.round_trip_s + _RETRANSMIT_S if is_lost else 0.0
 
-    async def _late(
+    async def _forward(
         self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, log: list[tuple[float, int]]
     ) -> None:
-        """Hand on one direction. Bytes that come while others are on their way do not wait for them."""
+        """Forward one direction with a delay. Chunks are pipelined, so their delays do not add up."""
         loop = asyncio.get_running_loop()
-        under_way: asyncio.Queue[tuple[float, bytes]] = asyncio.Queue()
+        in_flight: asyncio.Queue[tuple[float, bytes]] = asyncio.Queue()
 
-        async def arrive() -> None:
+        async def deliver() -> None:
             while True:
-                due_s, data = await under_way.get()
+                due_s, data = await in_flight.get()
                 await asyncio.sleep(due_s - loop.time())
                 if not data:
                     writer.close()
@@ -77,29 +80,29 @@ class SlowLine:
                 writer.write(data)
                 await writer.drain()
 
-        arriving = asyncio.create_task(arrive())
+        delivery = asyncio.create_task(deliver())
         with contextlib.suppress(OSError):
             data = b"-"
             while data:
                 data = await reader.read(_CHUNK)
                 log.append((loop.time(), len(data)))
-                under_way.put_nowait((loop.time() + self.round_trip_s / 2 + self._again_s(len(data)), data))
+                in_flight.put_nowait((loop.time() + self.round_trip_s / 2 + self._retransmit_delay_s(len(data)), data))
         with contextlib.suppress(OSError):
-            await arriving
+            await delivery
 
 
 @contextlib.contextmanager
-def in_background(lines: Iterable[SlowLine]) -> Iterator[None]:
-    """Keep these lines open in a thread, for programs that the caller waits for."""
+def in_background(links: Iterable[SlowLine]) -> Iterator[None]:
+    """Run the proxies in a background thread, so that the caller can block on commands that use them."""
     with asyncio.Runner() as runner:
-        opened, over = contextlib.AsyncExitStack(), asyncio.Event()
-        for line in lines:
-            runner.run(opened.enter_async_context(line.open()))
-        thread = threading.Thread(target=runner.run, args=(over.wait(),))
+        opened, finished = contextlib.AsyncExitStack(), asyncio.Event()
+        for link in links:
+            runner.run(opened.enter_async_context(link.open()))
+        thread = threading.Thread(target=runner.run, args=(finished.wait(),))
         thread.start()
         try:
             yield
         finally:
-            runner.get_loop().call_soon_threadsafe(over.set)
+            runner.get_loop().call_soon_threadsafe(finished.set)
             thread.join()
             runner.run(opened.aclose())

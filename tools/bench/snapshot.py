@@ -1,8 +1,9 @@
-"""`make bench-snapshot`: our readers of a snapshot against `etcdutl snapshot status` and `sha256sum`, on the same file.
+"""`make bench-snapshot`: the product's snapshot readers against `etcdutl snapshot status` and `sha256sum`.
 
-Each is its own process, measured from start to end, by turns. What is compared is processor time, because wall time
-depends on what else the machine does. *Figures* is `inspect` without the Kubernetes contents: what `status` prints,
-plus the sha256 and the HashKV, which `status` does not check; *without sha256* does not check it either.
+The variants take turns on the same file, each as a separate process that is measured from start to exit. They are
+compared by CPU time, because wall-clock time depends on the machine's other load. *Figures* is `inspect` without the
+Kubernetes contents: what `status` prints, plus the sha256 and the HashKV, which `status` does not check. *Figures
+without sha256* skips the sha256, like `status`.
 
 `sha256sum` does not use the CPU's SHA-256 instructions on every machine; `orchestrator` does.
 """
@@ -49,8 +50,17 @@ class Took:
     anonymous_bytes: int
 
 
-def ours(*words: str) -> Callable[[Path], list[str]]:
-    return lambda path: [sys.executable, "-m", "orchestrator", "snapshot", words[0], str(path), *words[1:], "--quiet"]
+def ours(*arguments: str) -> Callable[[Path], list[str]]:
+    return lambda path: [
+        sys.executable,
+        "-m",
+        "orchestrator",
+        "snapshot",
+        arguments[0],
+        str(path),
+        *arguments[1:],
+        "--quiet",
+    ]
 
 
 CONTENDERS: dict[str, Callable[[Path], list[str]]] = {
@@ -73,8 +83,8 @@ RATIOS = (
 
 
 def took(argv: list[str]) -> Took:
-    """Run a program and measure it. Raises CalledProcessError if it fails."""
-    began, peaks = time.monotonic(), [0]
+    """Run a command and measure it. Raises CalledProcessError if it fails."""
+    started, peaks = time.monotonic(), [0]
     process = subprocess.Popen(argv, stdout=subprocess.DEVNULL, env=INSTALLED)
     ended = threading.Event()
 
@@ -85,7 +95,7 @@ def took(argv: list[str]) -> Took:
     watcher = threading.Thread(target=watch)
     watcher.start()
     _, code, usage = os.wait4(process.pid, 0)
-    wall_s = time.monotonic() - began
+    wall_s = time.monotonic() - started
     process.returncode = os.waitstatus_to_exitcode(code)
     ended.set()
     watcher.join()
@@ -96,31 +106,31 @@ def took(argv: list[str]) -> Took:
 
 def median(runs: list[Took]) -> Took:
     return Took(
-        statistics.median(one.wall_s for one in runs),
-        statistics.median(one.cpu_s for one in runs),
-        max(one.anonymous_bytes for one in runs),
+        statistics.median(run.wall_s for run in runs),
+        statistics.median(run.cpu_s for run in runs),
+        max(run.anonymous_bytes for run in runs),
     )
 
 
 def by_turns(path: Path) -> dict[str, Took]:
-    """Return the median of each contender. The file is read once before, to fill the page cache."""
+    """Return the median of each variant. The file is read once beforehand to fill the page cache."""
     took(CONTENDERS[SHA256SUM](path))
     runs: dict[str, list[Took]] = {name: [] for name in CONTENDERS}
     for _ in range(ROUNDS):
-        for name, contender in CONTENDERS.items():
-            runs[name].append(took(contender(path)))
-    return {name: median(each) for name, each in runs.items()}
+        for name, make_argv in CONTENDERS.items():
+            runs[name].append(took(make_argv(path)))
+    return {name: median(samples) for name, samples in runs.items()}
 
 
-def table(path: Path, keys: int, found: dict[str, Took]) -> str:
-    """Return the figures for one file: a table, and the ratios."""
+def table(path: Path, keys: int, medians: dict[str, Took]) -> str:
+    """Return the table and the ratios for one file."""
     lines = [f"{path.stat().st_size / 1e6:,.0f} MB, {keys:,} keys:", ""]
-    lines += ["| program | processor | wall | memory, peak |", "| --- | --: | --: | --: |"]
-    for name, it in found.items():
-        lines.append(f"| {name} | {it.cpu_s:.2f} s | {it.wall_s:.2f} s | {it.anonymous_bytes / 1e6:.0f} MB |")
+    lines += ["| command | CPU | wall | memory, peak |", "| --- | --: | --: | --: |"]
+    for name, usage in medians.items():
+        lines.append(f"| {name} | {usage.cpu_s:.2f} s | {usage.wall_s:.2f} s | {usage.anonymous_bytes / 1e6:.0f} MB |")
     lines.append("")
-    for name, other in RATIOS:
-        lines.append(f"ratio {name} / {other}: {found[name].cpu_s / found[other].cpu_s:.2f}")
+    for name, baseline in RATIOS:
+        lines.append(f"ratio {name} / {baseline}: {medians[name].cpu_s / medians[baseline].cpu_s:.2f}")
     return "\n".join(lines)
 
 

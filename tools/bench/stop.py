@@ -1,11 +1,11 @@
-"""`make bench-stop`: how long three real members take to end when no client is left, by order and by signal.
+"""`make bench-stop`: how long three real members without clients take to exit, by order and by signal.
 
-Each round starts a cluster on loopback with etcd's default timeouts, writes a key and ends the members. Then it starts
-them again on their data, as `abort` would, and reads the key.
+Each round starts a cluster on loopback with etcd's default timeouts, writes a key, and stops the members. It then
+restarts them on their data, as `abort` would, and reads the key.
 
-A leader that is asked to stop hands over to a member that it is connected to. If that member stops too, the leader may
-wait 5 s and two election timeouts, so a restore stops the leader last. SIGKILL would save another second, but `abort`
-needs the old data, and etcd closes its files only after SIGTERM.
+A leader that is asked to stop transfers leadership to a connected member. If that member is stopping too, the leader
+may wait 5 s plus two election timeouts, so a restore stops the leader last. SIGKILL would save another second, but
+`abort` needs the old data, and etcd closes its files only after SIGTERM.
 """
 
 from __future__ import annotations
@@ -34,9 +34,9 @@ Processes = Sequence[subprocess.Popen[bytes]]
 """The members of one cluster, the leader last."""
 
 
-def end(processes: Processes, by: signal.Signals = signal.SIGTERM) -> None:
+def end(processes: Processes, signal_number: signal.Signals = signal.SIGTERM) -> None:
     for process in processes:
-        process.send_signal(by)
+        process.send_signal(signal_number)
     for process in processes:
         process.wait()
 
@@ -60,36 +60,39 @@ WAYS: dict[str, tuple[Way | None, Way]] = {
     "no quorum: SIGTERM": (lose_quorum, end),
     "no quorum: SIGKILL": (lose_quorum, lambda processes: end(processes, signal.SIGKILL)),
 }
-"""What happens before the clock starts, and how the members are ended."""
+"""For each method: the preparation before the clock starts, and the function that stops the members."""
 
 
 @contextmanager
-def serving(cluster: tuple[Member, ...], folder: Path, tools: Tools) -> Iterator[Processes]:
+def serving(cluster: tuple[Member, ...], directory: Path, tools: Tools) -> Iterator[Processes]:
     with ExitStack() as stack:
-        started = {it: snapshots.start(it, folder / it.name, *DEFAULTS, cluster=cluster, tools=tools) for it in cluster}
+        started = {
+            member: snapshots.start(member, directory / member.name, *DEFAULTS, cluster=cluster, tools=tools)
+            for member in cluster
+        }
         stack.callback(end, list(started.values()), signal.SIGKILL)
         for member in cluster:
             snapshots.call(member, "kv/range", {"key": snapshots.base64_of(KEY.encode())})  # waits for a leader
-        yield [started[member] for member in sorted(cluster, key=_leads)]
+        yield [started[member] for member in sorted(cluster, key=_is_leader)]
 
 
-def _leads(member: Member) -> bool:
+def _is_leader(member: Member) -> bool:
     status = snapshots.call(member, "maintenance/status", {})
     return bool(status["leader"] == status["header"]["member_id"])
 
 
-def took_s(tools: Tools, before: Way | None, way: Way) -> float:
-    """One round. Raises AssertionError if the data has lost the write."""
+def took_s(tools: Tools, prepare: Way | None, method: Way) -> float:
+    """Time one round. Raises AssertionError if the written key is missing after the restart."""
     cluster = snapshots.members("a", "b", "c")
-    with tempfile.TemporaryDirectory() as folder:
-        with serving(cluster, Path(folder), tools) as processes:
+    with tempfile.TemporaryDirectory() as directory:
+        with serving(cluster, Path(directory), tools) as processes:
             snapshots.put(cluster[0], KEY, b"written")
-            if before:
-                before(processes)
-            began_s = time.monotonic()
-            way(processes)
-            seconds = time.monotonic() - began_s
-        with serving(cluster, Path(folder), tools):
+            if prepare:
+                prepare(processes)
+            started_s = time.monotonic()
+            method(processes)
+            seconds = time.monotonic() - started_s
+        with serving(cluster, Path(directory), tools):
             for member in cluster:
                 assert snapshots.call(member, "kv/range", {"key": snapshots.base64_of(KEY.encode())}).get("kvs")
     return seconds
@@ -100,9 +103,11 @@ def main() -> int:
     load_before = load()
     for version in VERSIONS:
         tools = snapshots.tools_of(version)
-        rounds = [{name: took_s(tools, *way) for name, way in WAYS.items()} for _ in range(ROUNDS)]
-        times = {name: [it[name] for it in rounds] for name in WAYS}
-        rows += [f"| {version} | {name} | {median(its):.2f} | {max(its):.2f} |" for name, its in times.items()]
+        rounds = [{name: took_s(tools, *method) for name, method in WAYS.items()} for _ in range(ROUNDS)]
+        times = {name: [round_times[name] for round_times in rounds] for name in WAYS}
+        rows += [
+            f"| {version} | {name} | {median(samples):.2f} | {max(samples):.2f} |" for name, samples in times.items()
+        ]
         ratios.append(f"ratio leader-last-vs-at-once-{version}: {sum(times[LEADER_LAST]) / sum(times[AT_ONCE]):.2f}")
     print(describe_machine(load_before), f"seconds until the last member has exited, in {ROUNDS} rounds", sep="\n")
     print("", *rows, "", *ratios, sep="\n")

@@ -1,6 +1,6 @@
-"""The program, with a log of its calls to hosts: `python -m tools.bench.traced LOG COMMAND...`.
+"""Run the product and log its calls to hosts: `python -m tools.bench.traced LOG COMMAND...`.
 
-`round_trips` counts the calls that followed one another. It does not depend on what else the machine does.
+`round_trips` counts the sequential calls in that log. The count does not depend on the machine's load.
 """
 
 from __future__ import annotations
@@ -31,8 +31,10 @@ STARTING = 2
 
 @dataclass(slots=True)
 class Call:
-    """A call to a host, in seconds, and the part of the run that it belongs to. ``waited_s`` is how long it waited for
-    a shell. A ``stream`` begins when bytes may flow."""
+    """One call to a host, with times in seconds, and the part of the run that it belongs to.
+
+    ``waited_s`` is how long the call waited for a shell. A stream starts when its channel is open for data.
+    """
 
     part: str
     began_s: float
@@ -43,34 +45,38 @@ class Call:
 
 
 def round_trips(log: Path, round_trip_s: float) -> Counter[str]:
-    """Count the round trips of each part that followed one another: from the last call back to the first, each time to
-    the one that ended last before."""
+    """Count the sequential round trips of each part.
+
+    Walk backwards from the last call, each time to the call that finished last before the current one started.
+    """
     calls = _calls(log)
-    asked = [call for call in calls if not call.is_stream]
-    found: Counter[str] = Counter()
-    now_s = max(call.ended_s for call in asked)
-    while before := [call for call in asked if call.ended_s <= now_s]:
-        last = max(before, key=lambda call: call.ended_s)
-        flowed = any(it.is_stream and it.began_s <= last.ended_s and now_s <= it.ended_s for it in calls)
-        found[last.part] += 1 + round(last.waited_s / round_trip_s) + (0 if last.is_ready else STARTING)
-        found[last.part] += int((now_s - last.ended_s) / round_trip_s) if flowed else 0
+    requests = [call for call in calls if not call.is_stream]
+    counts: Counter[str] = Counter()
+    now_s = max(call.ended_s for call in requests)
+    while finished := [call for call in requests if call.ended_s <= now_s]:
+        last = max(finished, key=lambda call: call.ended_s)
+        was_streaming = any(
+            stream.is_stream and stream.began_s <= last.ended_s and now_s <= stream.ended_s for stream in calls
+        )
+        counts[last.part] += 1 + round(last.waited_s / round_trip_s) + (0 if last.is_ready else STARTING)
+        counts[last.part] += int((now_s - last.ended_s) / round_trip_s) if was_streaming else 0
         now_s = last.began_s
-    return found
+    return counts
 
 
 def seconds(log: Path) -> dict[str, float]:
-    """Return the seconds of each part: from its first call to the first one of the next part."""
+    """Return the duration of each part, from its first call to the first call of the next part."""
     return {part: end_s - start_s for part, (start_s, end_s) in spans(log).items()}
 
 
 def spans(log: Path) -> dict[str, tuple[float, float]]:
     """Return when each part began and ended, in monotonic seconds."""
     calls = sorted(_calls(log), key=lambda call: call.began_s)
-    began: dict[str, float] = {}
+    started: dict[str, float] = {}
     for call in calls:
-        began.setdefault(call.part, call.began_s)
-    edges = pairwise((*began.values(), max(call.ended_s for call in calls)))
-    return dict(zip(began, edges, strict=True))
+        started.setdefault(call.part, call.began_s)
+    edges = pairwise((*started.values(), max(call.ended_s for call in calls)))
+    return dict(zip(started, edges, strict=True))
 
 
 def _calls(log: Path) -> list[Call]:
@@ -78,7 +84,7 @@ def _calls(log: Path) -> list[Call]:
 
 
 class Trace:
-    """Writes a line for each call."""
+    """Logs one JSON line for each call to a host."""
 
     def __init__(self, log: Path) -> None:
         self.log = log.open("w", buffering=1)
@@ -96,48 +102,48 @@ class Trace:
             self.log.write(json.dumps(asdict(call)) + "\n")
 
     def begin(self) -> None:
-        """Let the program write to the log."""
+        """Patch the product so that it logs its calls."""
         ask, channel, take = Shell.ask, Shell.channel, ReadyShells.take
         run, phase = Coordinator.run, Coordinator._phase
 
-        async def asked(shell: Shell, words: Sequence[str], text: bytes = b"", **rest: Any) -> Output:
+        async def traced_ask(shell: Shell, words: Sequence[str], text: bytes = b"", **rest: Any) -> Output:
             with self.called():
                 return await ask(shell, words, text, **rest)
 
         @contextlib.asynccontextmanager
-        async def opened(shell: Shell, text: str) -> AsyncIterator[Process]:
+        async def traced_channel(shell: Shell, text: str) -> AsyncIterator[Process]:
             async with contextlib.AsyncExitStack() as stack:
                 with self.called():
                     process = await stack.enter_async_context(channel(shell, text))
-                nobody_waits = text.splitlines()[-1].startswith("heartbeat")
-                with contextlib.nullcontext() if nobody_waits else self.called(is_stream=True):
+                is_heartbeat = text.splitlines()[-1].startswith("heartbeat")
+                with contextlib.nullcontext() if is_heartbeat else self.called(is_stream=True):
                     yield process
 
-        async def taken(shells: ReadyShells) -> Process | None:
-            call, began_s = self.call.get(), time.monotonic()
+        async def traced_take(shells: ReadyShells) -> Process | None:
+            call, started_s = self.call.get(), time.monotonic()
             process = await take(shells)
-            call.waited_s, call.is_ready = time.monotonic() - began_s, process is not None
+            call.waited_s, call.is_ready = time.monotonic() - started_s, process is not None
             return process
 
-        async def ran(coordinator: Coordinator) -> Any:
+        async def traced_run(coordinator: Coordinator) -> Any:
             self.part = RUN
             try:
                 return await run(coordinator)
             finally:
                 self.part = AFTER
 
-        async def phased(coordinator: Coordinator, one: Phase) -> None:
-            self.part = one.name
-            await phase(coordinator, one)
+        async def traced_phase(coordinator: Coordinator, current: Phase) -> None:
+            self.part = current.name
+            await phase(coordinator, current)
 
-        for where, name, new in (
-            (Shell, "ask", asked),
-            (Shell, "channel", opened),
-            (ReadyShells, "take", taken),
-            (Coordinator, "run", ran),
-            (Coordinator, "_phase", phased),
+        for owner, name, wrapper in (
+            (Shell, "ask", traced_ask),
+            (Shell, "channel", traced_channel),
+            (ReadyShells, "take", traced_take),
+            (Coordinator, "run", traced_run),
+            (Coordinator, "_phase", traced_phase),
         ):
-            setattr(where, name, new)
+            setattr(owner, name, wrapper)
 
 
 if __name__ == "__main__":

@@ -1,12 +1,12 @@
-"""`make bench-transfer`: one file copied to every master by the product and by other tools, in one run.
+"""`make bench-transfer`: copy one file to every master with the product and with other tools.
 
-The link is slow, fast, or unshaped. The lab's five hosts are otherwise idle, and act as three or five masters. SIZE
-is the file's (1,000,000,000 bytes). At 50 Mbit/s all contenders except ours with its fan-out send a slice, and are
-scaled. What would not end within MINUTES (25) from the start is done with a slice too, or left out: second rounds
-first, then those of the slowest. LAB and LAB_SUBNET select the lab; it is removed at the end unless it was up
-before, and then is reset.
+The link is slow, fast, or unshaped. The lab's five hosts are otherwise idle, and serve as three or five masters. SIZE
+is the size of the file (1,000,000,000 bytes). At 50 Mbit/s, every variant except the product with fan-out sends only a
+slice, and its results are scaled up. A round that would not finish within MINUTES (25) of the start also uses a slice,
+or is skipped: repeated rounds first, then those of the slowest tools. LAB and LAB_SUBNET select the lab. The lab is
+removed at the end, or reset if it was already up.
 
-The contenders do different amounts of work, and only the product continues after a cut:
+The tools do different amounts of work, and only the product resumes after a broken connection:
 
 - orchestrator compresses, flushes and hashes. It knows the file's sha256 beforehand, as a restore does. With *no
   fan-out*, the masters cannot reach each other, so the laptop streams to each of them.
@@ -14,7 +14,7 @@ The contenders do different amounts of work, and only the product continues afte
 - Ansible's `copy` runs one fork per host, with pipelining. It uses `ssh -C` and compares SHA-1, without a flush.
 - pyinfra's `files.put` uses paramiko's SFTP on all hosts at once. It compares sizes, without a flush.
 
-After each round, outside the measured time, the bench compares the sha256 on every host.
+After each round, outside the measured time, the benchmark compares the sha256 on every host.
 """
 
 from __future__ import annotations
@@ -79,7 +79,7 @@ QUIET = ("systemctl", "stop", "kublr", "kublr-kubelet", "docker.socket", "docker
 
 @dataclass(slots=True)
 class Bench:
-    """One run, and what it has measured so far."""
+    """One run of the benchmark and its measurements so far."""
 
     lab: Lab
     whole: Sample
@@ -88,85 +88,89 @@ class Bench:
     played: list[Round] = field(default_factory=list)
     lasted_s: dict[tuple[str, Link, int], float] = field(default_factory=dict)
 
-    def rounds(self, link: Link, contenders: Sequence[str]) -> None:
-        """Play each contender once with each number of masters, as far as time allows."""
+    def rounds(self, link: Link, variants: Sequence[str]) -> None:
+        """Run each variant once with each number of masters, as far as time allows."""
         for turn, masters in enumerate(MASTERS):
-            first = (turn + len(self.played)) % len(contenders)  # the start rotates, because the machine may get busier
-            for contender in (*contenders[first:], *contenders[:first]):
-                scale = self.scale_of(contender, link, masters)
+            first = (turn + len(self.played)) % len(variants)  # the start rotates, because the machine may get busier
+            for variant in (*variants[first:], *variants[:first]):
+                scale = self.scale_of(variant, link, masters)
                 if scale:
-                    self._add(contender, link, masters, scale)
+                    self._add(variant, link, masters, scale)
 
-    def scale_of(self, contender: str, link: Link, masters: int) -> int:
-        """Return 1 for the whole file, SCALE for a slice, 0 if there is no time even for that."""
-        left_s, expected_s = self.ends_s - time.monotonic(), self._expected_s(contender, link, masters)
-        again = (contender, link, masters) in self.lasted_s
-        if expected_s < left_s and (link is not SLOW or contender == OURS):
+    def scale_of(self, variant: str, link: Link, masters: int) -> int:
+        """Return 1 for the whole file, SCALE for a slice, or 0 if there is no time even for a slice."""
+        left_s, expected_s = self.ends_s - time.monotonic(), self._expected_s(variant, link, masters)
+        is_repeat = (variant, link, masters) in self.lasted_s
+        if expected_s < left_s and (link is not SLOW or variant == OURS):
             return 1
-        return SCALE if expected_s / SCALE + SET_UP_S < left_s and not again else 0
+        return SCALE if expected_s / SCALE + SET_UP_S < left_s and not is_repeat else 0
 
-    def _expected_s(self, contender: str, link: Link, masters: int) -> float:
-        """Return the last time for the whole file with its proof, or an estimate.
+    def _expected_s(self, variant: str, link: Link, masters: int) -> float:
+        """Estimate the time to copy and verify the whole file, or return 0 if there is nothing to estimate from.
 
-        The estimate is from fewer masters or the fast link; 0 if nothing is known.
+        The estimate is the longest earlier round of the variant on this link or the fast link, scaled to ``masters``.
         """
-        known = [
-            lasted_s * masters / many
-            for (name, where, many), lasted_s in self.lasted_s.items()
-            if name == contender and where in (link, FAST)
+        estimates = [
+            lasted_s * masters / known_masters
+            for (name, known_link, known_masters), lasted_s in self.lasted_s.items()
+            if name == variant and known_link in (link, FAST)
         ]
-        return max(known, default=0.0)
+        return max(estimates, default=0.0)
 
-    def _add(self, contender: str, link: Link, masters: int, scale: int) -> None:
-        began = time.monotonic()
-        self.played.append(self.play(contender, link, masters, scale))
-        self.lasted_s[contender, link, masters] = (time.monotonic() - began) * scale
+    def _add(self, variant: str, link: Link, masters: int, scale: int) -> None:
+        started = time.monotonic()
+        self.played.append(self.play(variant, link, masters, scale))
+        self.lasted_s[variant, link, masters] = (time.monotonic() - started) * scale
         print(self.played[-1], file=sys.stderr, flush=True)
 
-    def play(self, contender: str, link: Link, masters: int, scale: int) -> Round:
-        """Copy one file to that many masters, which prove it. Raises LabError."""
+    def play(self, variant: str, link: Link, masters: int, scale: int) -> Round:
+        """Copy one file to ``masters`` hosts and verify it on each. Raises LabError."""
         hosts = [host.name for host in HOSTS[:masters]]
         sample = self.whole if scale == 1 else self.slice
         each(hosts, self._clear)
         os.sync()
-        before, began = sent_bytes(self.lab), time.monotonic()
-        child = CONTENDERS[contender](self.lab, hosts, sample)
-        took_s, sent = time.monotonic() - began, sent_bytes(self.lab) - before
-        each(hosts, lambda host: self._prove(host, sample))
+        before, started = sent_bytes(self.lab), time.monotonic()
+        child = CONTENDERS[variant](self.lab, hosts, sample)
+        took_s, sent = time.monotonic() - started, sent_bytes(self.lab) - before
+        each(hosts, lambda host: self._verify(host, sample))
         each(hosts, self._clear)
         took_s = child.figures.took_s if child else took_s  # a restore's process is already running at that point
-        return Round(contender, link, masters, took_s * scale, sent * scale, scale, child)
+        return Round(variant, link, masters, took_s * scale, sent * scale, scale, child)
 
     def _clear(self, host: str) -> None:
-        folder = PLACE.rpartition("/")[0]
-        self.lab.exec(host, ["sh", "-euc", f"rm -rf {STATE}/*; mkdir -p -m 700 {folder}"])
+        directory = PLACE.rpartition("/")[0]
+        self.lab.exec(host, ["sh", "-euc", f"rm -rf {STATE}/*; mkdir -p -m 700 {directory}"])
 
-    def _prove(self, host: str, sample: Sample) -> None:
-        if sample.sha256 not in (said := self.lab.exec(host, ["sha256sum", PLACE])):
-            raise LabError(f"{host}: another file than was sent: {said}")
+    def _verify(self, host: str, sample: Sample) -> None:
+        if sample.sha256 not in (output := self.lab.exec(host, ["sha256sum", PLACE])):
+            raise LabError(f"{host}: the file differs from the one that was sent: {output}")
 
     def cut(self) -> Round:
-        """Play ours over the slow link, cut after half of the bytes that the same transfer sent before."""
-        contender, masters = OURS, MASTERS[0]
-        whole = next(it for it in self.played if (it.contender, it.link, it.masters) == (contender, SLOW, masters))
-        with Cut(self.lab, [host.name for host in HOSTS], int(whole.sent_bytes / whole.scale / 2)) as cut:
-            played = self.play(contender, SLOW, masters, whole.scale)
+        """Run the product over the slow link, and break its connections after half the bytes of an earlier round."""
+        variant, masters = OURS, MASTERS[0]
+        uncut = next(
+            result
+            for result in self.played
+            if (result.contender, result.link, result.masters) == (variant, SLOW, masters)
+        )
+        with Cut(self.lab, [host.name for host in HOSTS], int(uncut.sent_bytes / uncut.scale / 2)) as cut:
+            cut_round = self.play(variant, SLOW, masters, uncut.scale)
         require_broken(cut)
-        print(f"cut at 50 %: {played}", file=sys.stderr, flush=True)
-        return played
+        print(f"cut at 50 %: {cut_round}", file=sys.stderr, flush=True)
+        return cut_round
 
 
 def require_programs() -> None:
-    """Raise LabError if this machine lacks a program that the bench needs."""
-    if missing := [program for program in PROGRAMS if shutil.which(program) is None]:
+    """Raise LabError if this machine lacks a binary that the benchmark needs."""
+    if missing := [binary for binary in PROGRAMS if shutil.which(binary) is None]:
         raise LabError(f"not on this machine: {', '.join(missing)} (Debian: iproute2, openssh-client, zstd)")
 
 
 def prepare_host(lab: Lab, host: str) -> None:
-    """Prepare a host: stop its services, install zstd, and use memory instead of the disk.
+    """Prepare a host: stop its services, install zstd, and mount a tmpfs on the state directory.
 
-    Most hosts have zstd, only the bare one does not. These hosts share one disk, unlike real ones, and whoever
-    flushes would wait for it.
+    Only the minimal host lacks zstd. Unlike real hosts, the lab's hosts share one disk, which would penalize the tools
+    that flush.
     """
     lab.exec(host, QUIET)
     run(["docker", "cp", str(shutil.which("zstd")), f"{lab.container(host)}:/usr/bin/zstd"])
@@ -174,13 +178,13 @@ def prepare_host(lab: Lab, host: str) -> None:
 
 
 def measure(lab: Lab, minutes: float) -> tuple[Results, str]:
-    """Run the whole bench on a lab that is up. Return the results, and a description of the setup."""
+    """Run the whole benchmark on a running lab. Return the results and a description of the setup."""
     ends_s = time.monotonic() + 60 * minutes
     whole, part = samples(int(os.environ.get("SIZE", "1_000_000_000")))
     ansible_setup.install(lab, HOSTS)
     transfer_peers.install_pyinfra()
     each(HOSTS, lambda host: prepare_host(lab, host.name))
-    packers = {name: whole.size_bytes / packed_bytes(whole.path, argv) for name, argv in PACKERS.items()}
+    compression_ratios = {name: whole.size_bytes / packed_bytes(whole.path, argv) for name, argv in PACKERS.items()}
     copy_bytes = transfer_ours.copy_bytes(whole)
     load_before, reached = load(), {}
     bench = Bench(lab, whole, part, ends_s)
@@ -189,12 +193,12 @@ def measure(lab: Lab, minutes: float) -> tuple[Results, str]:
         bench.rounds(SLOW, (OURS, ALONE, *OTHERS))
         cut = bench.cut()
     bench.rounds(OPEN, (APART,))
-    for contenders in (QUICK, LENGTHY, QUICK):
+    for variants in (QUICK, LENGTHY, QUICK):
         for link in (FAST, OPEN):
             with shaped(lab, link):
                 reached[link] = reached_bits_s(lab, HOSTS[0].name, 3)
-                bench.rounds(link, contenders)
-    compression = ", ".join(f"{ratio:.1f} by {packer}" for packer, ratio in packers.items())
+                bench.rounds(link, variants)
+    compression = ", ".join(f"{ratio:.1f} by {compressor}" for compressor, ratio in compression_ratios.items())
     rates = ", ".join(f"{bits_s / 1e6:,.0f} Mbit/s ({link.title})" for link, bits_s in reached.items())
     setup = (
         describe_machine(load_before),
@@ -207,7 +211,7 @@ def measure(lab: Lab, minutes: float) -> tuple[Results, str]:
 
 
 def main() -> int:
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(128 + signal.SIGTERM))  # so that the shaping is removed even then
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(128 + signal.SIGTERM))  # remove the shaping on SIGTERM too
     lab = Lab.from_environment()
     was_up = lab.is_healthy()
     try:

@@ -1,4 +1,4 @@
-# One file to every host, as an operator would write it for Ansible.
+# Copy one file to every host, as an operator would do it with Ansible.
 - name: Bring the snapshot to every host
   hosts: all
   gather_facts: false

@@ -1,15 +1,15 @@
-"""The figures of `make bench-transfer`: one round, the ratios and the tables.
+"""The results of `make bench-transfer`: single rounds, ratios and the tables.
 
-time                 from the start of the contender's process to its exit; ours from the first connection, because
-                     a restore's process is already running by then, and has probed the links between masters
+time                 from the start of the tool's process to its exit. The product is timed from its first connection,
+                     because a restore is already running by then and has probed the links between masters
 bytes over the link  what this machine sent, counted by the interface (a large segment's headers count once)
-in copies            those bytes divided by one compressed copy
-of the limit         the time divided by what one compressed copy needs at the link's rate, which counts whole
-                     frames: TCP leaves 95.6 % of it to the data
-scaled               a slice was sent, and its time and bytes are multiplied, including the setup time
+in copies            those bytes divided by the size of one compressed copy
+of the limit         the time divided by what one compressed copy needs at the link's rate. The rate counts whole
+                     frames, of which 95.6 % is TCP payload
+scaled               only a slice was sent; its time (including setup) and bytes are multiplied
 cut at 50 %          the kernel reset every connection of the laptop when half of the bytes were sent;
-                     `resent-after-cut` is the share of bytes that this added
-lag                  how late a task of the event loop woke up; among the hosts, it also waits for their CPU use
+                     `resent-after-cut` is the fraction of bytes that this added
+lag                  how late an event loop task woke up; it is higher when the hosts compete for the same CPUs
 """
 
 from __future__ import annotations
@@ -25,18 +25,18 @@ from tools.bench.transfer_ours import Child
 OURS, ALONE, SCP, ANSIBLE, PYINFRA = (
     "orchestrator", "orchestrator, no fan-out", "scp to each", "Ansible copy", "pyinfra files.put"
 )  # fmt: skip
-APART = "orchestrator, on a processor of its own"
-"""Like a laptop that is not a host as well: only its event loop is measured."""
+APART = "orchestrator, on a dedicated CPU"
+"""Simulates a laptop that does not share its CPUs with the hosts. Only its event loop lag is used."""
 OTHERS = (SCP, ANSIBLE, PYINFRA)
 MASTERS = (3, 5)
 
 
 @dataclass(frozen=True, slots=True)
 class Round:
-    """One file copied to that many masters.
+    """One file copied to ``masters`` hosts.
 
-    Time and bytes are those of the whole file: for a slice, the measured figure times ``scale``. ``child`` has the
-    figures of our own process.
+    Time and bytes refer to the whole file: for a slice, they are the measured values times ``scale``. ``child`` has the
+    measurements of the product's process.
     """
 
     contender: str
@@ -55,49 +55,53 @@ class Round:
 
 @dataclass(frozen=True, slots=True)
 class Results:
-    """All results of a run. ``copy_bytes`` is one packed copy; ``cut`` the round that was cut halfway."""
+    """All results of a run. ``copy_bytes`` is the size of one compressed copy; ``cut`` is the interrupted round."""
 
     played: Sequence[Round]
     copy_bytes: int
     cut: Round | None = None
 
-    def of(self, contender: str, link: Link, masters: int) -> list[Round]:
-        return [it for it in self.played if (it.contender, it.link, it.masters) == (contender, link, masters)]
+    def of(self, variant: str, link: Link, masters: int) -> list[Round]:
+        return [
+            result
+            for result in self.played
+            if (result.contender, result.link, result.masters) == (variant, link, masters)
+        ]
 
-    def took_s(self, contender: str, link: Link, masters: int) -> float | None:
+    def took_s(self, variant: str, link: Link, masters: int) -> float | None:
         """Return the median; None if it was not measured."""
-        return _median([it.took_s for it in self.of(contender, link, masters)])
+        return _median([result.took_s for result in self.of(variant, link, masters)])
 
-    def sent_bytes(self, contender: str, link: Link, masters: int) -> float | None:
+    def sent_bytes(self, variant: str, link: Link, masters: int) -> float | None:
         """Return the median; None if it was not measured."""
-        return _median([it.sent_bytes for it in self.of(contender, link, masters)])
+        return _median([result.sent_bytes for result in self.of(variant, link, masters)])
 
     def fastest_other_s(self, link: Link, masters: int) -> float | None:
         times = [self.took_s(other, link, masters) for other in OTHERS]
         return min((time for time in times if time is not None), default=None)
 
     def resent(self) -> float | None:
-        """Return the cost of the cut: the bytes beyond those of a transfer without a cut, as a part of these."""
+        """Return the extra bytes that the cut caused, as a fraction of the bytes of an uninterrupted transfer."""
         if self.cut is None:
             return None
         whole = self.sent_bytes(self.cut.contender, self.cut.link, self.cut.masters)
         return self.cut.sent_bytes / whole - 1 if whole else None
 
-    def lag_ms(self, contender: str) -> float | None:
-        """Return the largest lag of its rounds."""
-        ours = [it.child.figures.lag_s for it in self.played if it.child and it.contender == contender]
-        return max(ours) * 1000 if ours else None
+    def lag_ms(self, variant: str) -> float | None:
+        """Return the largest event loop lag in the variant's rounds."""
+        lags = [result.child.figures.lag_s for result in self.played if result.child and result.contender == variant]
+        return max(lags) * 1000 if lags else None
 
 
 def ratios(results: Results) -> str:
-    """Compare ours with the link's limit and with the fastest other tool, one line each."""
+    """Compare the product with the link's limit and with the fastest baseline, one ratio per line."""
     return "\n".join(_lines(results))
 
 
 def _lines(results: Results) -> Iterator[str]:
     for masters in MASTERS:
-        took, least = results.took_s(OURS, SLOW, masters), SLOW.least_s(results.copy_bytes)
-        yield _line(f"limit-{masters}-masters-{SLOW.name}", _ratio(took, least))
+        took, min_s = results.took_s(OURS, SLOW, masters), SLOW.least_s(results.copy_bytes)
+        yield _line(f"limit-{masters}-masters-{SLOW.name}", _ratio(took, min_s))
     for masters in MASTERS:
         sent = results.sent_bytes(OURS, SLOW, masters)
         yield _line(f"bytes-{masters}-masters-{SLOW.name}", _ratio(sent, results.copy_bytes))
@@ -106,27 +110,27 @@ def _lines(results: Results) -> Iterator[str]:
             ratio = _ratio(results.took_s(OURS, link, masters), results.fastest_other_s(link, masters))
             yield _line(f"fastest-other-{masters}-masters-{link.name}", ratio)
     yield _line("resent-after-cut", results.resent())
-    for name, contender in (("event-loop-lag-ms", APART), ("event-loop-lag-ms-among-the-hosts", OURS)):
-        yield _line(name, results.lag_ms(contender), digits=0)
+    for name, variant in (("event-loop-lag-ms", APART), ("event-loop-lag-ms-among-the-hosts", OURS)):
+        yield _line(name, results.lag_ms(variant), digits=0)
 
 
-def _line(name: str, figure: float | None, *, digits: int = 2) -> str:
-    said = "not measured" if figure is None else f"{figure:.{digits}f}"
-    return f"ratio {name}: {said}"
+def _line(name: str, value: float | None, *, digits: int = 2) -> str:
+    text = "not measured" if value is None else f"{value:.{digits}f}"
+    return f"ratio {name}: {text}"
 
 
-def _ratio(figure: float | None, other: float | None) -> float | None:
-    return None if figure is None or not other else figure / other
+def _ratio(value: float | None, other: float | None) -> float | None:
+    return None if value is None or not other else value / other
 
 
 def table(results: Results) -> str:
-    """Return the table, one row per link, number of masters and contender."""
+    """Return a Markdown table with one row per link, number of masters and variant."""
     rows = [
-        "| link | masters | contender | time min | median | bytes over the link | in copies | of the limit | scaled |",
+        "| link | masters | variant | time min | median | bytes over the link | in copies | of the limit | scaled |",
         "| --- | --: | --- | --: | --: | --: | --: | --: | --- |",
     ]
-    every = itertools.product(LINKS, MASTERS, (OURS, ALONE, *OTHERS))
-    played = [results.of(contender, link, masters) for link, masters, contender in every]
+    combinations = itertools.product(LINKS, MASTERS, (OURS, ALONE, *OTHERS))
+    played = [results.of(variant, link, masters) for link, masters, variant in combinations]
     rows += [_row(results, rounds) for rounds in played if rounds]
     if results.cut is not None:
         rows.append(_row(results, [results.cut], "cut at 50 %"))
@@ -134,47 +138,47 @@ def table(results: Results) -> str:
 
 
 def _row(results: Results, rounds: Sequence[Round], remark: str = "") -> str:
-    one = rounds[0]
-    times = [it.took_s for it in rounds]
-    sent = statistics.median(it.sent_bytes for it in rounds)
-    least = one.link.least_s(results.copy_bytes)
+    first = rounds[0]
+    times = [result.took_s for result in rounds]
+    sent = statistics.median(result.sent_bytes for result in rounds)
+    min_s = first.link.least_s(results.copy_bytes)
     cells = (
-        one.link.title,
-        str(one.masters),
-        f"{one.contender}, {remark}" if remark else one.contender,
+        first.link.title,
+        str(first.masters),
+        f"{first.contender}, {remark}" if remark else first.contender,
         f"{min(times):.1f} s",
         f"{statistics.median(times):.1f} s",
         f"{sent / 1e6:,.0f} MB",
         f"{sent / results.copy_bytes:.2f}",
-        f"{statistics.median(times) / least:.2f}" if least else "-",
-        f"scaled x{one.scale}" if one.scale > 1 else "",
+        f"{statistics.median(times) / min_s:.2f}" if min_s else "-",
+        f"scaled x{first.scale}" if first.scale > 1 else "",
     )
     return f"| {' | '.join(cells)} |"
 
 
 def own_table(results: Results) -> str:
-    """Return our own peak use of the laptop, one row per contender and number of masters."""
+    """Return the product's peak resource usage on the laptop, one row per variant and number of masters."""
     rows = [
-        "| contender | masters | processor time | anonymous memory, peak | event loop's largest lag |",
+        "| variant | masters | CPU time | anonymous memory, peak | event loop's largest lag |",
         "| --- | --: | --: | --: | --: |",
     ]
-    for (contender, masters), children in _own(results.played).items():
+    for (variant, masters), children in _group_children(results.played).items():
         cpu_s = max(child.figures.cpu_s for child in children)
         lag_s = max(child.figures.lag_s for child in children)
         memory = max(child.anonymous_bytes for child in children)
-        figures = f"{cpu_s:.1f} s | {memory / 1e6:.0f} MB | {lag_s * 1000:.0f} ms"
-        rows.append(f"| {contender} | {masters} | {figures} |")
+        values = f"{cpu_s:.1f} s | {memory / 1e6:.0f} MB | {lag_s * 1000:.0f} ms"
+        rows.append(f"| {variant} | {masters} | {values} |")
     return "\n".join(rows)
 
 
-def _own(played: Sequence[Round]) -> Mapping[tuple[str, int], list[Child]]:
-    """Group our own processes, without slices: their figures would be too small."""
-    found: dict[tuple[str, int], list[Child]] = {}
-    for it in played:
-        if it.child and it.scale == 1:
-            found.setdefault((it.contender, it.masters), []).append(it.child)
-    return found
+def _group_children(results: Sequence[Round]) -> Mapping[tuple[str, int], list[Child]]:
+    """Group the product's processes by variant and number of masters. Skip slices, whose values would be too low."""
+    groups: dict[tuple[str, int], list[Child]] = {}
+    for result in results:
+        if result.child and result.scale == 1:
+            groups.setdefault((result.contender, result.masters), []).append(result.child)
+    return groups
 
 
-def _median(figures: Sequence[float]) -> float | None:
-    return statistics.median(figures) if figures else None
+def _median(values: Sequence[float]) -> float | None:
+    return statistics.median(values) if values else None

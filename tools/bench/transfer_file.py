@@ -1,6 +1,6 @@
-"""The file of `make bench-transfer`: content like etcd's, and a slice of it for contenders that would take too long.
+"""The file that `make bench-transfer` copies: etcd-like content, and a slice of it for tools that are too slow.
 
-Made once per size and kept below .lab/.
+Each size is generated once and cached under .lab/.
 """
 
 from __future__ import annotations
@@ -17,10 +17,10 @@ from tools.bench.cluster import SNAPSHOTS
 
 SEED = 20260101
 SCALE = 10
-"""The whole file has the length of this many slices."""
+"""The whole file is this many times as long as its slice."""
 CHUNK_BYTES = 1 << 20
 
-# An object as an API server stores it: mostly text shared with its neighbours, with its own values in between.
+# An object as an API server stores it: mostly text that all objects share, with individual values in between.
 _OBJECT = """k8s\0\n\x0c\n\x02v1\x12\x06Secret/registry/{kind}/{namespace}/{name}\0{{"metadata":{{"name":"{name}",\
 "namespace":"{namespace}","uid":"{uid}","resourceVersion":"{revision}","generation":1,"creationTimestamp":"{at}",\
 "labels":{{"app.kubernetes.io/name":"{namespace}","app.kubernetes.io/instance":"{namespace}-{kind}",\
@@ -49,7 +49,7 @@ class Sample:
 
 
 def samples(size_bytes: int) -> tuple[Sample, Sample]:
-    """Return the file of that size, and its slice: the same from the start, a tenth as long."""
+    """Return a file of the given size, and its slice, which is the file's first tenth."""
     return _sample(size_bytes), _sample(size_bytes // SCALE)
 
 
@@ -66,41 +66,41 @@ def _sample(size_bytes: int) -> Sample:
 
 
 def content(size_bytes: int) -> Iterator[bytes]:
-    """Yield the same bytes on every call."""
-    chance = random.Random(SEED)
-    left = size_bytes
+    """Yield ``size_bytes`` of pseudo-random content, which is the same on every call."""
+    rng = random.Random(SEED)
+    remaining = size_bytes
     revision = 1_000_000
-    while left:
+    while remaining:
         revision += 1
-        piece = _object(chance, revision)[:left]
-        left -= len(piece)
-        yield piece
+        chunk = _object(rng, revision)[:remaining]
+        remaining -= len(chunk)
+        yield chunk
 
 
-def _object(chance: random.Random, revision: int) -> bytes:
-    own = chance.randbytes(80 + _DATA_BYTES)
-    kind, namespace = _KINDS[own[0] % len(_KINDS)], _NAMESPACES[own[1] % len(_NAMESPACES)]
+def _object(rng: random.Random, revision: int) -> bytes:
+    noise = rng.randbytes(80 + _DATA_BYTES)
+    kind, namespace = _KINDS[noise[0] % len(_KINDS)], _NAMESPACES[noise[1] % len(_NAMESPACES)]
     text = _OBJECT.format(
         kind=kind,
         namespace=namespace,
-        name=f"{namespace}-{own[2:6].hex()}",
-        uid=own[6:22].hex(),
-        owner=own[22:38].hex(),
-        hash=own[38:43].hex(),
-        image=own[43:75].hex(),
-        at=f"2026-0{own[75] % 9 + 1}-1{own[75] % 10}T{own[76] % 24:02}:{own[77] % 60:02}:00Z",
+        name=f"{namespace}-{noise[2:6].hex()}",
+        uid=noise[6:22].hex(),
+        owner=noise[22:38].hex(),
+        hash=noise[38:43].hex(),
+        image=noise[43:75].hex(),
+        at=f"2026-0{noise[75] % 9 + 1}-1{noise[75] % 10}T{noise[76] % 24:02}:{noise[77] % 60:02}:00Z",
         revision=revision,
-        port=8000 + own[78] % 8,
-        node=own[75] % 9,
-        subnet=own[78],
-        host=own[79],
-        data=base64.b64encode(own[80:]).decode(),
+        port=8000 + noise[78] % 8,
+        node=noise[75] % 9,
+        subnet=noise[78],
+        host=noise[79],
+        data=base64.b64encode(noise[80:]).decode(),
     )
     return text.encode()
 
 
 def packed_bytes(path: Path, argv: tuple[str, ...]) -> int:
-    """Return the size of a program's standard output with the file as its input."""
+    """Return the size of a command's output when the file is its input."""
     length = 0
     with path.open("rb") as file, subprocess.Popen(argv, stdin=file, stdout=subprocess.PIPE) as process:
         assert process.stdout is not None

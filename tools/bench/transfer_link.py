@@ -1,6 +1,6 @@
-"""The laptop's link of `make bench-transfer`: the lab's bridge, through which this machine sends to the hosts.
+"""The laptop's link in `make bench-transfer`: the lab's bridge, through which this machine reaches the hosts.
 
-Traffic between hosts passes the bridge too, but from port to port: here it is neither shaped nor counted.
+Traffic between hosts also crosses the bridge, but from port to port, so it is neither shaped nor counted.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ with socket.create_server(("", {port})) as server:
 class Link:
     """A speed of the laptop's link, in bits per second of whole frames; 0 if unshaped.
 
-    ``burst`` is what may pass at once: more on a fast link, where much is due at each tick of the kernel.
+    ``burst`` is the size of the token bucket. A fast link needs a larger one, because it sends more per kernel tick.
     """
 
     name: str
@@ -42,7 +42,7 @@ class Link:
     burst: str = ""
 
     def least_s(self, size_bytes: int) -> float:
-        """Return the least time for that many bytes; 0 if nothing bounds it."""
+        """Return the minimum time to send ``size_bytes``, or 0 if the link is unshaped."""
         return size_bytes * 8 / self.bits_s if self.bits_s else 0.0
 
 
@@ -58,7 +58,7 @@ def bridge(lab: Lab) -> str:
 
 @contextmanager
 def shaped(lab: Lab, link: Link) -> Iterator[None]:
-    """Limit the link to that speed within the block."""
+    """Limit the bridge to the speed of ``link`` for the duration of the block."""
     device = bridge(lab)
     free(lab)
     try:
@@ -71,7 +71,7 @@ def shaped(lab: Lab, link: Link) -> Iterator[None]:
 
 
 def free(lab: Lab) -> None:
-    """Remove the shaping, if there is one."""
+    """Remove any traffic shaping from the bridge."""
     subprocess.run(["tc", "qdisc", "del", "dev", bridge(lab), "root"], capture_output=True, check=False)
 
 
@@ -81,17 +81,17 @@ def sent_bytes(lab: Lab) -> int:
 
 
 def reached_bits_s(lab: Lab, host: str, seconds: float) -> float:
-    """Return the rate of a plain stream to a host, by the link's own count. The host needs Python."""
+    """Measure the throughput of a plain TCP stream to a host with the bridge's counter. The host needs Python."""
     sink = ["docker", "exec", "-i", lab.container(host), "python3", "-c", _SINK.format(port=_PORT)]
     with subprocess.Popen(sink, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE) as process:
         assert process.stdout is not None
         process.stdout.readline()
         with socket.create_connection((lab.addresses[host], _PORT), timeout=10) as stream:
             stream.sendall(_CHUNK)
-            before, began = sent_bytes(lab), time.monotonic()
-            while time.monotonic() - began < seconds:
+            before, started = sent_bytes(lab), time.monotonic()
+            while time.monotonic() - started < seconds:
                 stream.sendall(_CHUNK)
-            return (sent_bytes(lab) - before) * 8 / (time.monotonic() - began)
+            return (sent_bytes(lab) - before) * 8 / (time.monotonic() - started)
 
 
 class Cut:
@@ -100,8 +100,8 @@ class Cut:
     def __init__(self, lab: Lab, hosts: Sequence[str], after_bytes: int) -> None:
         self._lab = lab
         self._hosts = tuple(hosts)
-        self._mark = sent_bytes(lab) + after_bytes
-        self._over = threading.Event()
+        self._threshold_bytes = sent_bytes(lab) + after_bytes
+        self._finished = threading.Event()
         self._thread = threading.Thread(target=self._watch)
         self.broken = 0
 
@@ -110,18 +110,17 @@ class Cut:
         return self
 
     def __exit__(self, *_: object) -> None:
-        self._over.set()
+        self._finished.set()
         self._thread.join()
 
     def _watch(self) -> None:
-        while not self._over.wait(0.02):
-            if sent_bytes(self._lab) >= self._mark:
+        while not self._finished.wait(0.02):
+            if sent_bytes(self._lab) >= self._threshold_bytes:
                 self.broken = sum(self._break(host) for host in self._hosts)
                 return
 
     def _break(self, host: str) -> int:
-        """Break a host's connections and return their number. The kernel resets them, as when an interface loses
-        its address."""
+        """Reset the connections to a host, as the kernel does when an interface loses its address, and count them."""
         argv = ["ss", "-HKtn", "dst", self._lab.addresses[host], "dport", "=", ":22"]
         return len(run(argv).splitlines())
 

@@ -1,7 +1,7 @@
-"""Our own part of `make bench-transfer`: the product's adapters copy one file to all hosts, without its command line.
+"""The product's side of `make bench-transfer`: copy one file to all hosts with its adapters, bypassing the CLI.
 
-`python -m tools.bench.transfer_ours FILE SHA256 fan-out|alone HOST...` prints the figures as JSON. It is a separate
-process, so that its memory and CPU time are separate from the bench's.
+`python -m tools.bench.transfer_ours FILE SHA256 fan-out|alone HOST...` prints the measurements as JSON. It runs as a
+separate process, so that its memory and CPU time do not include the benchmark's.
 """
 
 from __future__ import annotations
@@ -46,10 +46,10 @@ TICK_S, SAMPLE_S = 0.01, 0.05
 
 @dataclass(slots=True)
 class Figures:
-    """The process's own figures.
+    """What the process measures about itself.
 
-    ``took_s`` is the time from the first connection to the last proof; ``lag_s`` the longest time for which the
-    event loop kept a ready task waiting; ``cpu_s`` the CPU time, including its children.
+    ``took_s`` is the time from the first connection to the last verification. ``lag_s`` is the longest time that the
+    event loop kept a ready task waiting. ``cpu_s`` is the CPU time, including child processes.
     """
 
     took_s: float = 0.0
@@ -58,7 +58,7 @@ class Figures:
 
 
 def copy_bytes(sample: Sample) -> int:
-    """Return the size of one copy compressed by the product's own packer: the least that crosses the laptop's link."""
+    """Return the size of one copy as the product compresses it, which is the minimum that must cross the link."""
 
     async def count() -> int:
         return sum([len(chunk) async for chunk, _ in packed(FileSource(sample.path), 0, Packing.ZSTD, Pace())])
@@ -67,32 +67,32 @@ def copy_bytes(sample: Sample) -> int:
 
 
 async def bring(lab: Lab, hosts: Sequence[str], file: Path, *, fan_out: bool, sha256: str = "") -> Figures:
-    """Copy a file to all hosts and prove it there. Raises LabError if that fails.
+    """Copy a file to all hosts and verify it there. Raises LabError on failure.
 
-    ``sha256`` is known in a restore, from reading the snapshot; without it the file is read once more.
+    A restore already knows ``sha256`` from reading the snapshot. If it is not given, the file is read an extra time.
     """
-    sha256 = sha256 or await asyncio.to_thread(_sum, file)
-    figures = Figures()
-    async with _fleet(lab, hosts) as (fleet, remotes):  # before the clock starts, as when the plan is made
-        relay = await _relay(lab, fleet, remotes)
+    sha256 = sha256 or await asyncio.to_thread(_sha256, file)
+    metrics = Figures()
+    async with _connect(lab, hosts) as (pool, remotes):  # not timed: a restore does this while planning
+        relay = await _relay(lab, pool, remotes)
     if not fan_out:
         relay = relay.model_copy(update={"links": ()})
     elif len(relay.links) != len(hosts) * (len(hosts) - 1):
-        raise LabError(f"not every host can hand on to every other: {relay.refused}")
-    async with _watched(figures), _fleet(lab, hosts) as (fleet, remotes):
+        raise LabError(f"not every host can forward to every other host: {relay.refused}")
+    async with _timed(metrics), _connect(lab, hosts) as (pool, remotes):
         await asyncio.gather(*map(_settle, remotes.values()))
-        await _bring(fleet, relay, list(remotes), file, sha256)
-    return figures
+        await _distribute(pool, relay, list(remotes), file, sha256)
+    return metrics
 
 
 @asynccontextmanager
-async def _fleet(lab: Lab, hosts: Sequence[str]) -> AsyncIterator[tuple[Fleet, dict[str, Remote]]]:
+async def _connect(lab: Lab, hosts: Sequence[str]) -> AsyncIterator[tuple[Fleet, dict[str, Remote]]]:
     """Open new connections to all hosts."""
-    async with Fleet(_inventory(lab, hosts), read_templates(), None) as fleet:
-        opened = await fleet.open(hosts)
+    async with Fleet(_inventory(lab, hosts), read_templates(), None) as pool:
+        opened = await pool.open(hosts)
         if refused := [output.detail for output in opened.values() if isinstance(output, Output)]:
             raise LabError("; ".join(refused))
-        yield fleet, {name: remote for name, remote in opened.items() if not isinstance(remote, Output)}
+        yield pool, {name: remote for name, remote in opened.items() if not isinstance(remote, Output)}
 
 
 async def _settle(remote: Remote) -> None:
@@ -101,37 +101,37 @@ async def _settle(remote: Remote) -> None:
         raise LabError(f"{remote.name}: {settled.detail}")
 
 
-async def _relay(lab: Lab, fleet: Fleet, remotes: Mapping[str, Remote]) -> Relay:
-    """Find the links as the product does before it makes a plan."""
-    places = {name: ((lab.addresses[name], 22),) for name in remotes}
-    keys = {name: fleet.public_key(name) for name in remotes}
+async def _relay(lab: Lab, pool: Fleet, remotes: Mapping[str, Remote]) -> Relay:
+    """Probe the links between the hosts, as the product does before it makes a plan."""
+    endpoints = {name: ((lab.addresses[name], 22),) for name in remotes}
+    keys = {name: pool.public_key(name) for name in remotes}
     text = Scripts(read_templates())["observe/transfer.sh"]
 
-    async def ways(remote: Remote) -> TransferFacts:
+    async def probe_links(remote: Remote) -> TransferFacts:
         others = [name for name in remotes if name != remote.name]
         peers = tuple(word for name in others for word in (name, lab.addresses[name], "22", key_kind(keys[name])))
         script = Script(file="observe/transfer.sh", values={"peers": peers})
         return parse_transfer_facts((await remote.look(script.command(text))).text)
 
-    answers = await asyncio.gather(*map(ways, remotes.values()))
-    return relay_of(dict(zip(remotes, answers, strict=True)), places, keys)
+    facts = await asyncio.gather(*map(probe_links, remotes.values()))
+    return relay_of(dict(zip(remotes, facts, strict=True)), endpoints, keys)
 
 
-async def _bring(fleet: Fleet, relay: Relay, hosts: Sequence[str], file: Path, sha256: str) -> None:
+async def _distribute(pool: Fleet, relay: Relay, hosts: Sequence[str], file: Path, sha256: str) -> None:
     source = FileSource(file)
-    transfers = Transfers(relay, fleet.carrier(relay), ATTEMPT, lambda note: print(note, file=sys.stderr))
+    transfers = Transfers(relay, pool.carrier(relay), ATTEMPT, lambda note: print(note, file=sys.stderr))
 
     async def opened() -> Source:
         return source
 
-    async def bring_one(name: str) -> None:
+    async def send_to(name: str) -> None:
         push = Push(path=PLACE, sha256=sha256, size_bytes=source.size_bytes)
         outcome = await transfers.bring(name, push, opened, lambda done, total: None)
         if outcome.ended is not Ended.DONE:
             raise LabError(f"{name}: {outcome.ended.name}: {outcome.detail}")
 
     try:
-        await asyncio.gather(*map(bring_one, hosts))
+        await asyncio.gather(*map(send_to, hosts))
     finally:
         await transfers.close()
 
@@ -156,43 +156,43 @@ def _inventory(lab: Lab, hosts: Sequence[str]) -> Inventory:
 
 
 @asynccontextmanager
-async def _watched(figures: Figures) -> AsyncIterator[None]:
-    """Measure the block's time, and the largest delay of a task that repeatedly sleeps for a hundredth of a second."""
+async def _timed(metrics: Figures) -> AsyncIterator[None]:
+    """Time the block, and record the largest wake-up delay of a task that repeatedly sleeps for TICK_S."""
 
     async def tick() -> None:
         while True:
             slept = time.monotonic()
             await asyncio.sleep(TICK_S)
-            figures.lag_s = max(figures.lag_s, time.monotonic() - slept - TICK_S)
+            metrics.lag_s = max(metrics.lag_s, time.monotonic() - slept - TICK_S)
 
-    began, ticking = time.monotonic(), asyncio.create_task(tick())
+    started, ticking = time.monotonic(), asyncio.create_task(tick())
     try:
         yield
     finally:
-        figures.took_s = time.monotonic() - began
+        metrics.took_s = time.monotonic() - started
         ticking.cancel()
         with contextlib.suppress(asyncio.CancelledError):
             await ticking
 
 
-def _sum(file: Path) -> str:
+def _sha256(file: Path) -> str:
     with file.open("rb") as opened:
         return hashlib.file_digest(opened, "sha256").hexdigest()
 
 
 @dataclass(frozen=True, slots=True)
 class Child:
-    """The figures of such a process, and the peak of its anonymous memory."""
+    """The measurements of one child process, and the peak of its anonymous memory."""
 
     figures: Figures
     anonymous_bytes: int
 
 
 def in_child_on_own_processor(lab: Lab, hosts: Sequence[str], sample: Sample) -> Child:
-    """Use the first processor for us and the others for the hosts, for this run. Raises LabError."""
+    """Run the transfer with the product pinned to the first CPU and the hosts to the others. Raises LabError."""
     first, *others = sorted(os.sched_getaffinity(0))
     if not others:
-        raise LabError("this machine has one processor: none would be left for the hosts")
+        raise LabError("this machine has only one CPU, so none would be left for the hosts")
     containers = [lab.container(host) for host in hosts]
     update = ["docker", "update", "--cpuset-cpus"]
     run([*update, ",".join(map(str, others)), *containers])
@@ -203,35 +203,35 @@ def in_child_on_own_processor(lab: Lab, hosts: Sequence[str], sample: Sample) ->
 
 
 def in_child(hosts: Sequence[str], sample: Sample, *, fan_out: bool, before: Sequence[str] = ()) -> Child:
-    """Run `bring` in a process of its own, for the lab of the environment. Raises LabError."""
-    how = "fan-out" if fan_out else "alone"
-    argv = [*before, sys.executable, "-m", "tools.bench.transfer_ours", str(sample.path), sample.sha256, how, *hosts]
+    """Run `distribute` in a child process, on the lab that the environment selects. Raises LabError."""
+    mode = "fan-out" if fan_out else "alone"
+    argv = [*before, sys.executable, "-m", "tools.bench.transfer_ours", str(sample.path), sample.sha256, mode, *hosts]
     peak = 0
     with subprocess.Popen(argv, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as process:
         while process.poll() is None:
             peak = max(peak, anonymous_bytes(process.pid))
             time.sleep(SAMPLE_S)
-        said, complaint = (stream.read().decode() for stream in (process.stdout, process.stderr) if stream)
+        stdout, stderr = (stream.read().decode() for stream in (process.stdout, process.stderr) if stream)
     if process.returncode:
-        raise LabError(f"{' '.join(argv)}: exit {process.returncode}\n{complaint}")
-    return Child(Figures(**json.loads(said)), peak)
+        raise LabError(f"{' '.join(argv)}: exit {process.returncode}\n{stderr}")
+    return Child(Figures(**json.loads(stdout)), peak)
 
 
-def _cpu_s(whose: int) -> float:
-    usage = resource.getrusage(whose)
+def _cpu_s(who: int) -> float:
+    usage = resource.getrusage(who)
     return usage.ru_utime + usage.ru_stime
 
 
 def main() -> int:
-    file, sha256, how, *hosts = sys.argv[1:]
-    bringing = bring(Lab.from_environment(), hosts, Path(file), fan_out=how == "fan-out", sha256=sha256)
+    file, sha256, mode, *hosts = sys.argv[1:]
+    transfer = bring(Lab.from_environment(), hosts, Path(file), fan_out=mode == "fan-out", sha256=sha256)
     try:
-        figures = asyncio.run(bringing)
+        metrics = asyncio.run(transfer)
     except LabError as error:
         print(error, file=sys.stderr)
         return 1
-    figures.cpu_s = sum(map(_cpu_s, (resource.RUSAGE_SELF, resource.RUSAGE_CHILDREN)))
-    print(json.dumps(asdict(figures)))
+    metrics.cpu_s = sum(map(_cpu_s, (resource.RUSAGE_SELF, resource.RUSAGE_CHILDREN)))
+    print(json.dumps(asdict(metrics)))
     return 0
 
 

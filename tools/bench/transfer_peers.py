@@ -1,7 +1,7 @@
-"""Other tools that copy a file to many hosts: an scp for each, Ansible's `copy`, pyinfra's `files.put`.
+"""The baselines of `make bench-transfer`: one scp per host, Ansible's `copy`, and pyinfra's `files.put`.
 
-Each is a process, or one per host, that opens its own connections as root; each function returns when they have
-ended.
+Each baseline opens its own connections as root, from one process or from one per host. Each function returns when
+those processes have exited.
 """
 
 from __future__ import annotations
@@ -58,8 +58,8 @@ def scp(lab: Lab, hosts: Sequence[str], sample: Sample) -> None:
         ]
         failed = [process for process in running if process.wait()]
         if failed:
-            said = [process.stderr.read().decode() for process in failed if process.stderr]
-            raise LabError(f"scp: {said}")
+            errors = [process.stderr.read().decode() for process in failed if process.stderr]
+            raise LabError(f"scp: {errors}")
 
 
 def ansible(lab: Lab, hosts: Sequence[str], sample: Sample) -> None:
@@ -68,12 +68,12 @@ def ansible(lab: Lab, hosts: Sequence[str], sample: Sample) -> None:
     variables = {
         "ansible_ssh_common_args": " ".join(_ssh_options(lab)), "file": str(sample.path), "place": PLACE
     }  # fmt: skip
-    with tempfile.TemporaryDirectory() as folder:
-        inventory = Path(folder, "inventory.json")
+    with tempfile.TemporaryDirectory() as directory:
+        inventory = Path(directory, "inventory.json")
         inventory.write_text(json.dumps({"all": {"hosts": entries, "vars": variables}}))
-        environment = {"ANSIBLE_CONFIG": str(PLAYBOOK.with_name("ansible.cfg")), "ANSIBLE_HOME": folder}
+        environment = {"ANSIBLE_CONFIG": str(PLAYBOOK.with_name("ansible.cfg")), "ANSIBLE_HOME": directory}
         argv = [str(ANSIBLE / "bin" / "ansible-playbook"), f"--forks={len(hosts)}", "-i", str(inventory), str(PLAYBOOK)]
-        _ended(argv, environment)
+        _run_tool(argv, environment)
 
 
 def pyinfra(lab: Lab, hosts: Sequence[str], sample: Sample) -> None:
@@ -88,12 +88,12 @@ def pyinfra(lab: Lab, hosts: Sequence[str], sample: Sample) -> None:
         "ssh_config_file": os.devnull,
     }
     with tempfile.TemporaryDirectory() as name:
-        folder = Path(name)
-        (folder / "inventory.py").write_text(f"hosts = ({[lab.addresses[host] for host in hosts]}, {login})\n")
+        directory = Path(name)
+        (directory / "inventory.py").write_text(f"hosts = ({[lab.addresses[host] for host in hosts]}, {login})\n")
         put = f"files.put(src={str(sample.path)!r}, dest={PLACE!r}, mode='600')"
-        (folder / "deploy.py").write_text(f"from pyinfra.operations import files\n\n{put}\n")
-        argv = [str(PYINFRA / "bin" / "pyinfra"), "-y", str(folder / "inventory.py"), str(folder / "deploy.py")]
-        _ended(argv, {})
+        (directory / "deploy.py").write_text(f"from pyinfra.operations import files\n\n{put}\n")
+        argv = [str(PYINFRA / "bin" / "pyinfra"), "-y", str(directory / "inventory.py"), str(directory / "deploy.py")]
+        _run_tool(argv, {})
 
 
 def _ssh_options(lab: Lab) -> tuple[str, ...]:
@@ -103,13 +103,13 @@ def _ssh_options(lab: Lab) -> tuple[str, ...]:
     )  # fmt: skip
 
 
-def _ended(argv: list[str], environment: Mapping[str, str]) -> None:
+def _run_tool(argv: list[str], environment: Mapping[str, str]) -> None:
     variables = {**os.environ, **environment}
     try:
-        done = subprocess.run(
+        result = subprocess.run(
             argv, env=variables, stdin=subprocess.DEVNULL, capture_output=True, check=False, timeout=MOST_S
         )
     except subprocess.TimeoutExpired as error:
         raise LabError(str(error)) from error
-    if done.returncode:
-        raise LabError(f"{argv[0]}: exit {done.returncode}\n{done.stdout.decode()}{done.stderr.decode()}")
+    if result.returncode:
+        raise LabError(f"{argv[0]}: exit {result.returncode}\n{result.stdout.decode()}{result.stderr.decode()}")

@@ -1,4 +1,4 @@
-"""Rounds of a bench: every contender as often as the others, by turns."""
+"""Run the variants of a benchmark in turns, each equally often."""
 
 from __future__ import annotations
 
@@ -9,13 +9,13 @@ from typing import TypeVar
 Round = TypeVar("Round")
 
 
-def play_by_turns(contenders: Iterable[str], play: Callable[[str], Round], rounds: int) -> list[Round]:
-    """Play all rounds with a rotating start, so that a machine that gets busier is fair to all."""
-    names = list(contenders)
-    played = []
+def play_by_turns(variants: Iterable[str], run_round: Callable[[str], Round], rounds: int) -> list[Round]:
+    """Run all rounds. The first variant rotates, so that a change in the machine's load affects all of them equally."""
+    names = list(variants)
+    results = []
     for number in range(rounds):
         first = number % len(names)
         for name in names[first:] + names[:first]:
-            played.append(play(name))
-            print(f"round {number + 1}: {played[-1]}", file=sys.stderr, flush=True)
-    return played
+            results.append(run_round(name))
+            print(f"round {number + 1}: {results[-1]}", file=sys.stderr, flush=True)
+    return results

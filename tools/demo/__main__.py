@@ -1,6 +1,7 @@
-"""Sets up the demo, plays the story, and cleans up: see ``python -m tools.demo --help``.
+"""Set up the demo, run its scenario, and clean up: see ``python -m tools.demo --help``.
 
-The story runs in a child process. This process outlives it, stops whatever is left, and removes the hosts' files.
+The scenario runs in a child process. This process outlives the child, kills any remaining processes, and removes the
+hosts' files.
 """
 
 from __future__ import annotations
@@ -44,11 +45,11 @@ Try next:
   {clean}
 """
 INTERRUPTED = {128 + signal.SIGINT, -signal.SIGINT, 128 + signal.SIGTERM, 128 + signal.SIGHUP}
-"""The exit statuses of a story that was stopped, and did not fail."""
+"""Exit statuses which mean that the scenario was interrupted rather than failed."""
 
 
 class NotPossibleError(Exception):
-    """The demo cannot run here now; nothing was started."""
+    """The demo cannot run on this machine at the moment. Nothing was started."""
 
 
 def _arguments() -> argparse.Namespace:
@@ -58,7 +59,7 @@ def _arguments() -> argparse.Namespace:
     )
     parser.add_argument("--folder", type=Path, default=DEFAULT_FOLDER, help="directory for all files (default: .demo)")
     parser.add_argument(
-        "--no-namespaces", action="store_true", help="use loopback addresses and folders even if namespaces work"
+        "--no-namespaces", action="store_true", help="use loopback addresses and directories even if namespaces work"
     )
     parser.add_argument("--keys", type=int, default=5000, help="keys to write (default: %(default)s)")
     parser.add_argument("--by-hand", action="store_true", help="restore by typing the commands of a runbook")
@@ -71,17 +72,21 @@ def _arguments() -> argparse.Namespace:
 
 
 @contextmanager
-def _claimed(folder: Path) -> Iterator[None]:
-    """Claim the folder for this demo alone until the end. Raises NotPossibleError."""
-    readme = folder / "README"
-    if folder.is_dir() and not readme.exists() and any(path.name not in ("venv", "cache") for path in folder.iterdir()):
-        raise NotPossibleError(f"{folder} contains files that are not a demo's: use another --folder")
-    folder.mkdir(parents=True, exist_ok=True, mode=0o700)
+def _lock_directory(directory: Path) -> Iterator[None]:
+    """Lock the directory against other demos for the duration of the block. Raises NotPossibleError."""
+    readme = directory / "README"
+    if (
+        directory.is_dir()
+        and not readme.exists()
+        and any(path.name not in ("venv", "cache") for path in directory.iterdir())
+    ):
+        raise NotPossibleError(f"{directory} contains files that are not a demo's: use another --folder")
+    directory.mkdir(parents=True, exist_ok=True, mode=0o700)
     with readme.open("a") as lock:
         try:
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
-            raise NotPossibleError(f"another demo runs in {folder}: end it, or use another --folder") from None
+            raise NotPossibleError(f"another demo runs in {directory}: end it, or use another --folder") from None
         readme.write_text(README)
         yield
 
@@ -95,10 +100,10 @@ def _refuse_taken_ports() -> None:
     """Raise NotPossibleError if the hosts' loopback addresses are in use."""
     for host in cluster.hosts(hosts.Folders.subnet):
         for port in cluster.ports(hosts.Folders, host):
-            with socket.socket() as trial:
-                trial.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            with socket.socket() as probe:
+                probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
                 try:
-                    trial.bind((host.address, port))
+                    probe.bind((host.address, port))
                 except OSError as error:
                     raise NotPossibleError(
                         f"{host.name} needs {host.address}:{port}: {error.strerror}; "
@@ -106,39 +111,39 @@ def _refuse_taken_ports() -> None:
                     ) from error
 
 
-def _story_argv(arguments: argparse.Namespace, folder: Path) -> list[str]:
-    """Return the command that plays the story, in namespaces if they work."""
-    why_not = "--no-namespaces" if arguments.no_namespaces else hosts.why_no_namespaces(folder)
-    if why_not:
+def _scenario_argv(arguments: argparse.Namespace, directory: Path) -> list[str]:
+    """Return the command that runs the scenario, in namespaces if they are available."""
+    reason = "--no-namespaces" if arguments.no_namespaces else hosts.why_no_namespaces(directory)
+    if reason:
         _refuse_taken_ports()
         if not arguments.no_namespaces:
-            print(f"Namespaces are not available to this user ({why_not}), so the hosts are folders.")
+            print(f"Namespaces are not available to this user ({reason}), so the hosts are directories.")
             print("If an administrator allows them, the demo is closer to real hosts:")
             print("  sysctl kernel.unprivileged_userns_clone=1   (older Debian)")
             print("  sysctl kernel.apparmor_restrict_unprivileged_userns=0   (Ubuntu)\n")
-    story = [sys.executable, "-m", "tools.demo.story", str(folder), str(arguments.keys)]
-    story += ["--no-namespaces"] if why_not else []
-    story += ["--by-hand"] if arguments.by_hand else []
-    story += ["--yourself"] if arguments.yourself else []
-    story += ["--newcomer"] if arguments.newcomer else []
-    story += ["--keep"] if arguments.keep else []
-    return story if why_not else [*hosts.LAPTOP_NAMESPACES, *story]
+    scenario = [sys.executable, "-m", "tools.demo.story", str(directory), str(arguments.keys)]
+    scenario += ["--no-namespaces"] if reason else []
+    scenario += ["--by-hand"] if arguments.by_hand else []
+    scenario += ["--yourself"] if arguments.yourself else []
+    scenario += ["--newcomer"] if arguments.newcomer else []
+    scenario += ["--keep"] if arguments.keep else []
+    return scenario if reason else [*hosts.LAPTOP_NAMESPACES, *scenario]
 
 
-def _play(argv: list[str]) -> int:
-    """Run the story to its end; nothing that it started survives this call."""
+def _run_scenario(argv: list[str]) -> int:
+    """Run the scenario until it exits, then kill every process that it left behind."""
     init.adopt_orphans()
-    story = subprocess.Popen(
+    scenario = subprocess.Popen(
         argv,
         cwd=PROJECT,
         preexec_fn=functools.partial(init.die_with_parent, signal.SIGKILL),
     )
-    # The terminal sends Ctrl-C to the story too, which ends the run in its own way.
+    # The terminal also sends Ctrl-C to the scenario, which handles the interruption itself.
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     for number in (signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, lambda number, _: sys.exit(128 + number))
     try:
-        return story.wait()
+        return scenario.wait()
     except SystemExit as stop:
         return int(stop.code or 0)
     finally:
@@ -147,39 +152,39 @@ def _play(argv: list[str]) -> int:
         init.end_descendants()
 
 
-def _finish(folder: Path, status: int, *, keep: bool, took_s: float) -> None:
-    """Remove the hosts' files unless the reader wants or needs them, and report what is left."""
+def _finish(directory: Path, status: int, *, keep: bool, took_s: float) -> None:
+    """Remove the hosts' files, unless the demo failed or ``keep`` is set, and report what remains."""
     if status != 0 and status not in INTERRUPTED:
-        print(f"next: less {quoted(folder / 'hosts')}/*/var/log/*", file=sys.stderr)
+        print(f"next: less {quoted(directory / 'hosts')}/*/var/log/*", file=sys.stderr)
         return
     if keep:
-        size_mb = sum(path.lstat().st_blocks * 512 for path in hosts_directory(folder).rglob("*")) // 1_000_000
-        left = f"No process is left. The hosts' files are in {quoted(folder / 'hosts')} ({size_mb} MB)."
+        size_mb = sum(path.lstat().st_blocks * 512 for path in hosts_directory(directory).rglob("*")) // 1_000_000
+        summary = f"No process is left. The hosts' files are in {quoted(directory / 'hosts')} ({size_mb} MB)."
     else:
-        remove_hosts_directory(folder)
-        left = "No process is left, and the hosts' files are removed."
+        remove_hosts_directory(directory)
+        summary = "No process is left, and the hosts' files are removed."
     if status != 0:
-        print(f"\nInterrupted. {left}", file=sys.stderr)
+        print(f"\nInterrupted. {summary}", file=sys.stderr)
         return
-    print(f"\nDone in {took_s:.0f} s. {left}")
-    print(NEXT.format(inventory=quoted(folder / "inventory.yml"), clean=_clean_hint(folder)))
+    print(f"\nDone in {took_s:.0f} s. {summary}")
+    print(NEXT.format(inventory=quoted(directory / "inventory.yml"), clean=_clean_hint(directory)))
 
 
-def _clean_hint(folder: Path) -> str:
-    if folder == DEFAULT_FOLDER.resolve():
-        return f"make demo-clean           remove {quoted(folder)}"
-    return f"less {quoted(folder / 'README')}  what is left, and how to remove it"
+def _clean_hint(directory: Path) -> str:
+    if directory == DEFAULT_FOLDER.resolve():
+        return f"make demo-clean           remove {quoted(directory)}"
+    return f"less {quoted(directory / 'README')}  what is left, and how to remove it"
 
 
 def main() -> int:
-    arguments, began_s = _arguments(), time.monotonic()
-    folder = arguments.folder.resolve()
-    os.environ.setdefault("PYTHONPYCACHEPREFIX", str(folder / "cache/python"))
+    arguments, started_s = _arguments(), time.monotonic()
+    directory = arguments.folder.resolve()
+    os.environ.setdefault("PYTHONPYCACHEPREFIX", str(directory / "cache/python"))
     try:
         _require_linux()
-        with _claimed(folder):
-            status = _play(_story_argv(arguments, folder))
-            _finish(folder, status, keep=arguments.keep, took_s=time.monotonic() - began_s)
+        with _lock_directory(directory):
+            status = _run_scenario(_scenario_argv(arguments, directory))
+            _finish(directory, status, keep=arguments.keep, took_s=time.monotonic() - started_s)
             return status
     except NotPossibleError as error:
         print(f"error: {error}", file=sys.stderr)

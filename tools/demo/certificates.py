@@ -1,4 +1,4 @@
-"""One certificate authority for a demo cluster, and its certificates. Throw-away keys, valid for 90 days."""
+"""The CA of a demo cluster and the certificates that it issues. The keys are disposable and valid for 90 days."""
 
 from __future__ import annotations
 
@@ -19,14 +19,14 @@ VALID = timedelta(days=90)
 
 @dataclass(frozen=True, slots=True)
 class Authority:
-    """A self-signed certificate and its key."""
+    """A CA: a self-signed certificate and its key."""
 
     certificate: x509.Certificate
     key: ec.EllipticCurvePrivateKey
 
     @classmethod
     def new(cls, name: str) -> Self:
-        """Create an authority with that common name."""
+        """Create a CA with the given common name."""
         key = ec.generate_private_key(ec.SECP256R1())
         builder = _builder(name, name, key.public_key())
         builder = builder.add_extension(x509.BasicConstraints(ca=True, path_length=0), critical=True)
@@ -34,7 +34,7 @@ class Authority:
 
     @property
     def pem(self) -> bytes:
-        """The authority's certificate."""
+        """The CA certificate in PEM format."""
         return self.certificate.public_bytes(serialization.Encoding.PEM)
 
     def issue(self, stem: Path, names: Iterable[str], valid: timedelta = VALID) -> None:

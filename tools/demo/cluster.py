@@ -22,7 +22,7 @@ from tools.demo.inventory import inventory
 from tools.demo.paths import create_hosts_directory, remove_hosts_directory
 
 NAME = "demo"
-POWER_CYCLE_S = 3.0  # a machine that is back within a second would not look as if it had been away
+POWER_CYCLE_S = 3.0  # long enough for a reboot to be noticed
 POLL_S = 0.2
 
 
@@ -31,7 +31,7 @@ class NotUpError(Exception):
 
 
 def hosts(subnet: str, masters: int = 3, workers: int = 2) -> tuple[Host, ...]:
-    """Return the cluster's hosts; members count from 0, hosts from 1. ``subnet`` is the first three bytes."""
+    """Return the cluster's hosts. Members are numbered from 0, hosts from 1. ``subnet`` is the first three octets."""
     return (
         *(Host(f"master-{n}", f"{subnet}.{10 + n}", f"etcd{n - 1}") for n in range(1, masters + 1)),
         *(Host(f"worker-{n}", f"{subnet}.{20 + n}") for n in range(1, workers + 1)),
@@ -39,7 +39,7 @@ def hosts(subnet: str, masters: int = 3, workers: int = 2) -> tuple[Host, ...]:
 
 
 def ports(site: type[Site], host: Host) -> tuple[int, ...]:
-    """Return the TCP ports on which a host's programs listen."""
+    """Return the TCP ports on which a host's services listen."""
     return (site.ssh_port, *((etcd.PORT, etcd.PEER_PORT, host_files.API_PORT) if host.member else ()))
 
 
@@ -53,12 +53,12 @@ class Cluster:
 
     @property
     def laptop(self) -> Path:
-        """The operator's home folder, with a client certificate of etcd."""
+        """The operator's home directory, which holds an etcd client certificate."""
         return self.site.folder / "laptop"
 
     @property
     def ssh(self) -> Path:
-        """The operator's key and known_hosts, where SSH looks for them."""
+        """The operator's .ssh directory, with the key and known_hosts."""
         return self.laptop / ".ssh"
 
     @property
@@ -70,7 +70,7 @@ class Cluster:
         return tuple(host for host in self.site.hosts if host.member)
 
     def make(self) -> None:
-        """Write every file of a new cluster; an older one in the folder is removed."""
+        """Write all files of a new cluster, replacing any previous cluster in the directory."""
         remove_hosts_directory(self.site.folder)
         shutil.rmtree(self.laptop, ignore_errors=True)
         self.ssh.mkdir(parents=True, mode=0o700)
@@ -79,26 +79,26 @@ class Cluster:
         key = self.ssh / "id_ed25519"
         key.touch(mode=0o600)  # OpenSSH refuses a key that others can read
         operator.write_private_key(str(key))
-        authority = Authority.new("demo authority")
-        (self.laptop / "ca.crt").write_bytes(authority.pem)
-        authority.issue(self.laptop / "client", ["laptop"])
-        trust = host_files.Trust(authority, operator)
+        ca = Authority.new("demo authority")
+        (self.laptop / "ca.crt").write_bytes(ca.pem)
+        ca.issue(self.laptop / "client", ["laptop"])
+        trust = host_files.Trust(ca, operator)
         keys = {host.address: host_files.write_host_files(self.site, host, trust) for host in self.site.hosts}
-        known = "".join(f"{self._known_as(address)} {key}\n" for address, key in keys.items())
-        (self.ssh / "known_hosts").write_text(known)
+        known_hosts = "".join(f"{self._known_hosts_name(address)} {key}\n" for address, key in keys.items())
+        (self.ssh / "known_hosts").write_text(known_hosts)
         self.inventory.write_text(inventory(NAME, self.site))
 
-    def _known_as(self, address: str) -> str:
+    def _known_hosts_name(self, address: str) -> str:
         return address if self.site.ssh_port == 22 else f"[{address}]:{self.site.ssh_port}"
 
     async def switch_on(self) -> None:
-        """Switch every host on; a host that reboots comes back. Raises NotUpError if one does not answer."""
+        """Start every host, and restart it whenever it reboots. Raises NotUpError if a host does not respond."""
         self.site.prepare()
         for host in self.site.hosts:
-            self._powered[host.name] = asyncio.create_task(self._power(host))
+            self._powered[host.name] = asyncio.create_task(self._keep_powered(host))
         await asyncio.gather(*(self.answers(host) for host in self.site.hosts))
 
-    async def _power(self, host: Host) -> None:
+    async def _keep_powered(self, host: Host) -> None:
         while True:
             process = self._processes[host.name] = self.site.switch_on(host)
             while process.poll() is None:
@@ -106,27 +106,28 @@ class Cluster:
             await asyncio.sleep(POWER_CYCLE_S)
 
     async def switch_off(self) -> None:
-        """End everything that runs for this cluster."""
+        """Stop all processes of this cluster."""
         for power in self._powered.values():
             power.cancel()
         for process in self._processes.values():
             self.site.switch_off(process)
 
-    async def answers(self, host: Host, patience_s: float = 120.0) -> None:
-        until = time.monotonic() + patience_s
+    async def answers(self, host: Host, timeout_s: float = 120.0) -> None:
+        """Wait until the host accepts SSH commands. Raises NotUpError."""
+        deadline = time.monotonic() + timeout_s
         while True:
             try:
                 await self.run(host, "true")
             except (OSError, asyncssh.Error) as error:
-                if time.monotonic() > until:
-                    raise NotUpError(f"{host.name} does not answer on {host.address}: {error}") from error
+                if time.monotonic() > deadline:
+                    raise NotUpError(f"{host.name} does not respond on {host.address}: {error}") from error
                 await asyncio.sleep(POLL_S)
             else:
                 return
 
     @contextlib.asynccontextmanager
     async def connected(self, host: Host) -> AsyncIterator[asyncssh.SSHClientConnection]:
-        """A connection of the operator to one host."""
+        """Connect to one host as the operator."""
         async with asyncssh.connect(
             host.address,
             self.site.ssh_port,
@@ -145,20 +146,20 @@ class Cluster:
         return str(result.stdout)
 
     def member(self, host: Host) -> Member:
-        """Return the client port of the host's etcd member."""
+        """Return a client for the host's etcd member."""
         context = ssl.create_default_context(cafile=str(self.laptop / "ca.crt"))
         context.load_cert_chain(self.laptop / "client.crt", self.laptop / "client.key")
         return Member(host.address, context)
 
-    async def healthy(self, masters: Iterable[Host], patience_s: float = 120.0) -> None:
-        """Wait until each of these members answers for the quorum. Raises NotUpError."""
-        until = time.monotonic() + patience_s
+    async def healthy(self, masters: Iterable[Host], timeout_s: float = 120.0) -> None:
+        """Wait until each of these members serves a quorum read. Raises NotUpError."""
+        deadline = time.monotonic() + timeout_s
         for host in masters:
             while True:
                 try:
                     await asyncio.to_thread(self.member(host).revision)
                     break
                 except SilentError as error:
-                    if time.monotonic() > until:
+                    if time.monotonic() > deadline:
                         raise NotUpError(f"etcd on {host.name}: {error}") from error
                     await asyncio.sleep(POLL_S)

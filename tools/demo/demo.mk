@@ -1,6 +1,6 @@
-# make demo            play the whole story: a cluster starts, breaks, and is restored (Linux only)
+# make demo            run the whole scenario: a cluster starts, breaks, and is restored (Linux only)
 # make demo DEMO=...   with options: --keep, --no-namespaces, --keys N, --folder FOLDER, --help
-# make demo-clean      remove all that it left
+# make demo-clean      remove everything that the demo left behind
 DEMO_FOLDER := .demo
 DEMO_PYTHON := $(DEMO_FOLDER)/venv/bin/python
 PYTHON ?= python3
@@ -12,7 +12,7 @@ demo: $(DEMO_FOLDER)/venv/ready
 demo-needs-linux:
 	@[ "$$(uname -s)" = Linux ] || { echo "error: the demo needs Linux, and this is $$(uname -s)" >&2; exit 64; }
 
-# Everything that packages leave behind stays in the folder as well.
+# Package caches also stay inside the demo's directory.
 $(DEMO_FOLDER)/venv/ready: pyproject.toml | demo-needs-linux
 	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 11) and "error: Python 3.11 or newer is needed; next: make demo PYTHON=python3.11")'
 	@echo "Installing the Python packages into $(DEMO_FOLDER)/venv: once, about a minute."

@@ -1,4 +1,4 @@
-"""A demo member as the laptop sees it: etcd's JSON gateway over TLS.
+"""A client for the demo's etcd members, using etcd's JSON gateway over TLS.
 
 Keys and values are base64, 64-bit numbers are strings. Source: etcd api/etcdserverpb/rpc.proto@v3.5.1.
 """
@@ -21,18 +21,18 @@ OPERATIONS_PER_TXN = 128  # etcd's default --max-txn-ops
 
 
 class SilentError(Exception):
-    """The member does not answer: no process or no quorum."""
+    """The member does not respond, because it is not running or has no quorum."""
 
 
 class Member:
-    """One member's client port."""
+    """A client for one member."""
 
     def __init__(self, address: str, context: ssl.SSLContext) -> None:
         self._address = address
         self._context = context
 
     def call(self, path: str, request: Mapping[str, Any]) -> dict[str, Any]:
-        """Send one request. Raises SilentError."""
+        """Send one request. Raises MemberUnavailableError."""
         connection = http.client.HTTPSConnection(self._address, PORT, timeout=TIMEOUT_S, context=self._context)
         try:
             connection.request("POST", path, json.dumps(request))
@@ -44,11 +44,11 @@ class Member:
             connection.close()
         if response.status != 200:
             raise SilentError(f"{self._address}: {body.decode(errors='replace').strip()}")
-        answer: dict[str, Any] = json.loads(body)
-        return answer
+        result: dict[str, Any] = json.loads(body)
+        return result
 
     def put(self, pairs: Mapping[str, bytes]) -> None:
-        """Write all pairs in batches. Raises SilentError."""
+        """Write all pairs in batches. Raises MemberUnavailableError."""
         puts = [
             {"request_put": {"key": _encoded(key.encode()), "value": _encoded(value)}} for key, value in pairs.items()
         ]
@@ -57,23 +57,23 @@ class Member:
 
     @retry(retry=retry_if_exception_type(SilentError), stop=stop_after_attempt(5), wait=wait_fixed(1), reraise=True)
     def _write(self, transaction: Mapping[str, Any]) -> None:
-        """On a busy machine the leader may change. A put that is repeated leaves the same value."""
+        """Send a transaction, with retries because the leader may change on a busy machine. Puts are idempotent."""
         self.call("/v3/kv/txn", transaction)
 
     def pairs(self, prefix: str) -> dict[str, bytes]:
-        """Return every key that starts with ``prefix``, as this member itself stores it. Raises SilentError."""
+        """Return the keys under ``prefix`` from this member's local store. Raises MemberUnavailableError."""
         end = prefix[:-1] + chr(ord(prefix[-1]) + 1)
         keys = {"key": _encoded(prefix.encode()), "range_end": _encoded(end.encode())}
-        answer = self.call("/v3/kv/range", {**keys, "serializable": True})
+        result = self.call("/v3/kv/range", {**keys, "serializable": True})
         return {
             base64.b64decode(pair["key"]).decode(): base64.b64decode(pair.get("value", ""))
-            for pair in answer.get("kvs", ())
+            for pair in result.get("kvs", ())
         }
 
     def revision(self) -> int:
-        """Return the store's revision by a read that needs the quorum. Raises SilentError."""
-        answer = self.call("/v3/kv/range", {"key": _encoded(b"/"), "count_only": True})
-        return int(answer["header"]["revision"])
+        """Return the store's revision, using a quorum read. Raises MemberUnavailableError."""
+        result = self.call("/v3/kv/range", {"key": _encoded(b"/"), "count_only": True})
+        return int(result["header"]["revision"])
 
 
 def _encoded(raw: bytes) -> str:

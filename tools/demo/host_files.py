@@ -1,4 +1,4 @@
-"""The files on a demo host before it is switched on for the first time."""
+"""Write the files that a demo host needs for its first boot."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ KUBERNETES_OBJECTS = hosts.TESTS / "support/kubernetes_objects.py"
 
 FOLDERS = ("/etc/ssh", "/opt/kublr/bin", PROGRAMS, "/root", "/run", "/var/lib", "/var/log", "/var/tmp")
 
-# What the machine's own programs need in /etc: shared libraries, alternatives, TLS defaults.
+# What this machine's binaries need in /etc: shared libraries, alternatives, TLS defaults.
 MACHINE_SETTINGS = (
     "alternatives",
     "crypto-policies",
@@ -64,17 +64,17 @@ TEXTS = {
         """,
 }
 
-# Only on hosts that are folders; elsewhere the machine's own programs are used.
+# Only for hosts that are plain directories. Hosts in namespaces use this machine's binaries.
 FOLDER_PROGRAMS = {
     "id": """\
         #!/bin/sh
-        # Stand-in for id(1): the login of a host that is only a folder plays root.
+        # Stand-in for id(1): the login of a host that is only a directory acts as root.
         [ "$*" = -u ] || exec /usr/bin/id "$@"
         echo 0
         """,
     "systemd-run": """\
         #!/bin/sh
-        # Stand-in for systemd-run(1), so that nothing asks this machine's systemd: the program runs detached.
+        # Stand-in for systemd-run(1), so that nothing contacts this machine's systemd: the command runs detached.
         while case ${1-} in --*) ;; *) false ;; esac; do shift; done
         setsid "$@" </dev/null >/dev/null 2>&1 &
         """,
@@ -83,24 +83,24 @@ FOLDER_PROGRAMS = {
 
 @dataclass(frozen=True, slots=True)
 class Trust:
-    """The trust in a demo cluster: the authority of its certificates and the operator's public key."""
+    """The credentials that a demo cluster trusts: its CA and the operator's SSH key."""
 
     authority: Authority
     operator: asyncssh.SSHKey
 
 
 def write_host_files(site: Site, host: Host, trust: Trust) -> str:
-    """Fill the host's folder. Returns its SSH host key, as a line for known_hosts without the address."""
-    for folder in FOLDERS:
-        host_path(site, host, folder).mkdir(parents=True)
+    """Populate the host's directory. Return its SSH host key as a known_hosts line without the address."""
+    for directory in FOLDERS:
+        host_path(site, host, directory).mkdir(parents=True)
     host_path(site, host, DATA if host.member else "/mnt").mkdir(parents=True, mode=0o700)
-    _settings(site, host)
-    _programs(site, host)
-    _cluster_files(site, host, trust.authority)
+    _write_settings(site, host)
+    _write_executables(site, host)
+    _write_cluster_files(site, host, trust.authority)
     if host.member:
-        _images(site, host)
-        _manifests(site, host)
-    return _login(site, host, trust.operator)
+        _write_images(site, host)
+        _write_manifests(site, host)
+    return _write_ssh_keys(site, host, trust.operator)
 
 
 def _write(site: Site, host: Host, path: str, text: str, mode: int = 0o644) -> None:
@@ -110,7 +110,7 @@ def _write(site: Site, host: Host, path: str, text: str, mode: int = 0o644) -> N
     target.chmod(mode)
 
 
-def _settings(site: Site, host: Host) -> None:
+def _write_settings(site: Site, host: Host) -> None:
     for name in MACHINE_SETTINGS:
         source, target = Path("/etc", name), host_path(site, host, f"/etc/{name}")
         target.parent.mkdir(parents=True, exist_ok=True)
@@ -123,7 +123,7 @@ def _settings(site: Site, host: Host) -> None:
     _write(site, host, "/etc/hostname", f"{host.name}\n")
 
 
-def _programs(site: Site, host: Host) -> None:
+def _write_executables(site: Site, host: Host) -> None:
     for name in ("init.py", "sshd.py"):
         shutil.copy2(hosts.HERE / "host" / name, host_path(site, host, hosts.INIT).with_name(name))
     for name in ("kublr", "kubelet"):
@@ -141,53 +141,53 @@ def _programs(site: Site, host: Host) -> None:
         _write(site, host, f"/etc/systemd/system/{unit.name}", text)
 
 
-def _cluster_files(site: Site, host: Host, authority: Authority) -> None:
+def _write_cluster_files(site: Site, host: Host, ca: Authority) -> None:
     servers = " ".join(f"{other.address}:{API_PORT}" for other in site.hosts if other.member)
     _write(site, host, "/etc/kublr/standin.conf", f'apiservers="{servers}"\n')
     _write(site, host, "/etc/kublr/daemon.yaml", f"etcd_storage:\n  path: {site.on_host(host, DATA)}\n")
     host_path(site, host, "/etc/kubernetes/manifests").mkdir(parents=True)
     host_path(site, host, f"{CERTIFICATES}/etcd").mkdir(parents=True)
-    for folder in (CERTIFICATES, f"{CERTIFICATES}/etcd"):
-        host_path(site, host, f"{folder}/ca.crt").write_bytes(authority.pem)
+    for directory in (CERTIFICATES, f"{CERTIFICATES}/etcd"):
+        host_path(site, host, f"{directory}/ca.crt").write_bytes(ca.pem)
     if host.member:
         names = (f"{host.member}.kublr.local", host.name, "localhost", host.address, "127.0.0.1")
         for stem in ("apiserver", "etcd/server", "etcd/peer", "etcd/client"):
-            authority.issue(host_path(site, host, f"{CERTIFICATES}/{stem}"), names)
+            ca.issue(host_path(site, host, f"{CERTIFICATES}/{stem}"), names)
 
 
-def _images(site: Site, host: Host) -> None:
-    folder = "/var/lib/docker/images/etcd_3.5.1"
-    programs = host_path(site, host, f"{folder}/bin")
-    programs.mkdir(parents=True)
-    shutil.copy2(STANDINS / "etcd-pod", programs)
+def _write_images(site: Site, host: Host) -> None:
+    directory = "/var/lib/docker/images/etcd_3.5.1"
+    bin_directory = host_path(site, host, f"{directory}/bin")
+    bin_directory.mkdir(parents=True)
+    shutil.copy2(STANDINS / "etcd-pod", bin_directory)
     for name in ("etcd", "etcdctl", "etcdutl"):
         if is_plain(hosts.ETCD_PROGRAMS):
-            (programs / name).symlink_to(hosts.ETCD_PROGRAMS / name)
+            (bin_directory / name).symlink_to(hosts.ETCD_PROGRAMS / name)
         else:  # the product looks for etcdctl beside the running etcd's real path, which must have no blanks
-            shutil.copy2(hosts.ETCD_PROGRAMS / name, programs)
+            shutil.copy2(hosts.ETCD_PROGRAMS / name, bin_directory)
     image: Mapping[str, object] = {
         "entrypoint": ["/usr/local/bin/etcd-pod"],
-        "mounts": {"/usr/local/bin": site.on_host(host, f"{folder}/bin")},
+        "mounts": {"/usr/local/bin": site.on_host(host, f"{directory}/bin")},
         "shows": [str(hosts.ETCD_PROGRAMS)],
     }
-    _write(site, host, f"{folder}/image.json", json.dumps(image))
+    _write(site, host, f"{directory}/image.json", json.dumps(image))
 
-    folder = "/var/lib/docker/images/kube-apiserver_standin"
-    host_path(site, host, folder).mkdir()
+    directory = "/var/lib/docker/images/kube-apiserver_standin"
+    host_path(site, host, directory).mkdir()
     for source in (STANDINS / "apiserver.py", KUBERNETES_OBJECTS):
-        shutil.copy2(source, host_path(site, host, folder))
-    # A stop looks for processes by the name of their program.
-    (host_path(site, host, folder) / "kube-apiserver").symlink_to(INTERPRETER)
-    place = site.on_host(host, folder)
+        shutil.copy2(source, host_path(site, host, directory))
+    # The stop phase finds processes by the name of their executable.
+    (host_path(site, host, directory) / "kube-apiserver").symlink_to(INTERPRETER)
+    image_path = site.on_host(host, directory)
     image = {
-        "entrypoint": [f"{place}/kube-apiserver", "-S", f"{place}/apiserver.py"],
+        "entrypoint": [f"{image_path}/kube-apiserver", "-S", f"{image_path}/apiserver.py"],
         "mounts": {},
-        "shows": [place, *hosts.visible_paths()],
+        "shows": [image_path, *hosts.visible_paths()],
     }
-    _write(site, host, f"{folder}/image.json", json.dumps(image))
+    _write(site, host, f"{directory}/image.json", json.dumps(image))
 
 
-def _manifests(site: Site, host: Host) -> None:
+def _write_manifests(site: Site, host: Host) -> None:
     masters = [other for other in site.hosts if other.member]
     aliases = "\n".join(
         f"  - ip: {other.address}\n    hostnames:\n    - {other.member}.kublr.local" for other in masters
@@ -215,7 +215,7 @@ def _manifests(site: Site, host: Host) -> None:
 
 
 def _without_mounts(site: Site, host: Host, manifest: str) -> str:
-    """Return the manifest for hosts that cannot mount: with the paths and addresses of the host's processes."""
+    """Adapt a manifest for hosts that cannot mount, by substituting the host's own paths and address."""
     mounted = {"/var/lib/etcd": DATA, "/etc/etcd/pki": f"{CERTIFICATES}/etcd"}
     for inside, outside in mounted.items():
         manifest = manifest.replace(inside, outside)
@@ -223,7 +223,7 @@ def _without_mounts(site: Site, host: Host, manifest: str) -> str:
     return re.sub(r"(?<= )/(?:etc|mnt)/\S+", lambda path: site.on_host(host, path[0]), manifest)
 
 
-def _login(site: Site, host: Host, operator: asyncssh.SSHKey) -> str:
+def _write_ssh_keys(site: Site, host: Host, operator: asyncssh.SSHKey) -> str:
     host_key = asyncssh.generate_private_key("ssh-ed25519")
     host_key.write_private_key(str(host_path(site, host, "/etc/ssh/ssh_host_ed25519_key")))
     _write(site, host, "/root/.ssh/authorized_keys", operator.export_public_key().decode(), 0o600)

@@ -42,7 +42,7 @@ PATHS = {
 
 
 def inventory(cluster: str, site: Site) -> str:
-    """Return the text of the inventory; paths on the laptop are relative to the site's folder."""
+    """Return the text of the inventory. Paths on the laptop are relative to the demo's directory."""
     where = "Each host has its own namespaces." if site.isolated else "Each host is a folder."
     return TEXT.format(
         where=where,

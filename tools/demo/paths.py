@@ -1,4 +1,4 @@
-"""Where the hosts' files are, and how paths are shown to the reader."""
+"""Locate the hosts' files, and format paths for the user."""
 
 from __future__ import annotations
 
@@ -12,17 +12,17 @@ TEMPORARY_PREFIX = "orchestrator-demo-hosts-"  # `make demo-clean` in demo.mk lo
 _PLAIN_PATH = re.compile(r"[A-Za-z0-9_./-]+")
 
 
-def hosts_directory(folder: Path) -> Path:
+def hosts_directory(directory: Path) -> Path:
     """Return the directory that holds one directory per host."""
-    return (folder / "hosts").resolve()
+    return (directory / "hosts").resolve()
 
 
-def create_hosts_directory(folder: Path, *, isolated: bool) -> None:
-    """Create ``folder/hosts``, as a symlink to a private temporary directory if the hosts cannot use that path.
+def create_hosts_directory(directory: Path, *, isolated: bool) -> None:
+    """Create ``directory/hosts``, as a symlink to a private temporary directory if the hosts cannot use that path.
 
     Without namespaces, this path is part of every path on a host, and the inventory allows no blanks or quotes there.
     """
-    hosts = folder / "hosts"
+    hosts = directory / "hosts"
     if isolated or is_plain(hosts):
         hosts.mkdir()
         return
@@ -35,9 +35,9 @@ def is_plain(path: Path) -> bool:
     return _PLAIN_PATH.fullmatch(str(path.resolve())) is not None
 
 
-def remove_hosts_directory(folder: Path) -> None:
-    """Remove ``folder/hosts``. A symlink's target is removed only if a demo created it."""
-    hosts = folder / "hosts"
+def remove_hosts_directory(directory: Path) -> None:
+    """Remove ``directory/hosts``. A symlink's target is removed only if a demo created it."""
+    hosts = directory / "hosts"
     if hosts.is_symlink():
         target = hosts.readlink()
         if target.name.startswith(TEMPORARY_PREFIX) and target.exists():
@@ -53,5 +53,5 @@ def show(path: Path) -> str:
 
 
 def quoted(path: Path) -> str:
-    """Return the path as the reader would type it in a shell."""
+    """Return the path as the user would type it in a shell."""
     return shlex.quote(show(path))

@@ -1,8 +1,8 @@
-"""The demo's story: a cluster works, loses its etcd, and is restored.
+"""The demo's scenario: a working cluster loses its etcd and is restored.
 
-    python -m tools.demo.story FOLDER KEYS [--no-namespaces] [--by-hand | --yourself | --newcomer] [--keep]
+    python -m tools.demo.story DIRECTORY KEYS [--no-namespaces] [--by-hand | --yourself | --newcomer] [--keep]
 
-``python -m tools.demo`` starts it, creates the namespaces, and cleans up.
+``python -m tools.demo`` creates the namespaces, starts this module, and cleans up.
 """
 
 from __future__ import annotations
@@ -34,12 +34,12 @@ HERE = Path.cwd()
 
 
 class StoryError(Exception):
-    """The story took an unexpected turn."""
+    """A step of the scenario did not have the expected result."""
 
 
 @dataclass(slots=True)
 class Story:
-    """One run of the story."""
+    """One run of the demo's scenario."""
 
     cluster: Cluster
     keys: int
@@ -56,9 +56,9 @@ class Story:
         return self.cluster.site.folder / "snapshot.db"
 
     async def tell(self, arguments: argparse.Namespace) -> None:
-        """Play the whole story. Raises StoryError, NotUpError, SilentError or asyncssh.Error if it fails."""
+        """Run all steps. Raises ScenarioError, NotUpError, MemberUnavailableError or asyncssh.Error on failure."""
         await self.bring_up()
-        kept = await self.write_and_back_up()
+        backed_up = await self.write_and_back_up()
         await self.go_on_writing()
         await self.damage()
         if arguments.yourself:
@@ -69,7 +69,7 @@ class Story:
             await asyncio.to_thread(newcomer.restore, self.cluster, self.snapshot)
         else:
             await self.restore(by_hand=arguments.by_hand)
-        await self.prove(kept)
+        await self.prove(backed_up)
 
     async def bring_up(self) -> None:
         masters = len(self.cluster.masters)
@@ -84,7 +84,7 @@ class Story:
         await self._wait_for_nodes()
 
     async def _wait_for_nodes(self) -> None:
-        """Wait until every host has registered: a backup without its Node would make it look like a new machine."""
+        """Wait until every host has registered. A host without a Node in the backup would look like a new machine."""
         member, deadline = self.cluster.member(self.cluster.masters[0]), time.monotonic() + 120
         while len(await asyncio.to_thread(member.pairs, "/registry/minions/")) < len(self.cluster.site.hosts):
             if time.monotonic() > deadline:
@@ -92,11 +92,11 @@ class Story:
             await asyncio.sleep(0.2)
 
     async def write_and_back_up(self) -> dict[str, bytes]:
-        """Return the keys that a restore must bring back."""
+        """Write ConfigMaps and take a backup. Return the keys that a restore must bring back."""
         first, *_ = self.cluster.masters
         self.chapter(f"Writing {self.keys} ConfigMaps, then making a backup with Kublr's own command on {first.name}.")
-        kept = configmaps("before", self.keys)
-        await asyncio.to_thread(self.cluster.member(first).put, kept)
+        backed_up = configmaps("before", self.keys)
+        await asyncio.to_thread(self.cluster.member(first).put, backed_up)
         kublr = self.cluster.site.on_host(first, "/opt/kublr/bin/kublr")
         backup = self.cluster.site.on_host(first, "/root/backup.db")
         await self.cluster.run(first, f"{kublr} etcd backup --file {backup}")
@@ -105,7 +105,7 @@ class Story:
         self.snapshot.touch(mode=0o600)
         self.snapshot.write_bytes(fetched.stdout if isinstance(fetched.stdout, bytes) else b"")
         self.say(f"         {show(self.snapshot)}: {self.snapshot.stat().st_size} bytes")
-        return kept
+        return backed_up
 
     async def go_on_writing(self) -> None:
         self.chapter(f"After the backup: writing {LATER} more ConfigMaps, and changing {LATER} of the first ones.")
@@ -118,8 +118,8 @@ class Story:
         names = " and ".join(host.name for host in victims)
         self.chapter(f"Disaster: the databases of {names} are overwritten.")
         await asyncio.gather(*(self._overwrite(host) for host in victims))
-        if not await self._is_silent(survivor):
-            raise StoryError(f"etcd on {survivor.name} still answers without its peers")
+        if not await self._is_unavailable(survivor):
+            raise StoryError(f"etcd on {survivor.name} still responds without its peers")
         self.say(f"         The quorum is lost: etcd on {survivor.name} no longer answers.")
 
     async def _overwrite(self, host: Host) -> None:
@@ -127,7 +127,7 @@ class Story:
         running = "docker ps --format '{{.Names}}' | grep k8s_etcd_"  # prints nothing if etcd has already crashed
         await self.cluster.run(host, f"shred -n 1 {db} && {running} | xargs -r docker stop -t 1")
 
-    async def _is_silent(self, host: Host) -> bool:
+    async def _is_unavailable(self, host: Host) -> bool:
         for _ in range(20):
             try:
                 await asyncio.to_thread(self.cluster.member(host).revision)
@@ -153,38 +153,40 @@ class Story:
             await self.orchestrator("restore", *arguments, "--confirm", NAME)
 
     async def orchestrator(self, *arguments: str) -> None:
-        """Run the product's command line as the reader would type it."""
+        """Print and run an orchestrator command as the user would type it."""
         self.say(f"\n$ orchestrator {shlex.join(arguments)}\n")
         argv = [sys.executable, "-m", "orchestrator", *arguments]
         process = await asyncio.create_subprocess_exec(*argv, env=self.environment())
         try:
             code = await process.wait()
         except asyncio.CancelledError:
-            await process.wait()  # it was interrupted too, and ends in its own way
+            await process.wait()  # the command received the same Ctrl-C and shuts down by itself
             raise
         if code != 0:
             raise StoryError(f"orchestrator {arguments[0]} ended with {code}")
 
     def environment(self) -> Mapping[str, str]:
-        """Return the reader's environment, changed so that the orchestrator writes only inside the demo's folder."""
+        """Return the user's environment, changed so that the orchestrator writes only inside the demo's directory."""
         home = {"HOME": str(self.cluster.laptop), "XDG_STATE_HOME": str(self.cluster.laptop / "state")}
         path = f"{self.cluster.laptop / 'bin'}:{os.environ.get('PATH', '')}"
-        kept = {key: value for key, value in os.environ.items() if key != "SSH_AUTH_SOCK"}
-        return {**kept, **home, "PATH": path}
+        inherited = {key: value for key, value in os.environ.items() if key != "SSH_AUTH_SOCK"}
+        return {**inherited, **home, "PATH": path}
 
-    async def prove(self, kept: dict[str, bytes]) -> None:
+    async def prove(self, backed_up: dict[str, bytes]) -> None:
         self.chapter("A check without the orchestrator: what each member stores.")
         for host in self.cluster.masters:
-            found = await asyncio.to_thread(self.cluster.member(host).pairs, PREFIX)
-            right = sum(found.get(key) == value for key, value in kept.items())
-            more = len(found.keys() - kept.keys())
-            self.say(f"         {host.name}: {right} of {len(kept)} ConfigMaps as in the backup, {more} others")
-            if found != kept:
+            stored = await asyncio.to_thread(self.cluster.member(host).pairs, PREFIX)
+            matching = sum(stored.get(key) == value for key, value in backed_up.items())
+            extra = len(stored.keys() - backed_up.keys())
+            self.say(
+                f"         {host.name}: {matching} of {len(backed_up)} ConfigMaps as in the backup, {extra} others"
+            )
+            if stored != backed_up:
                 raise StoryError(f"{host.name} does not store what the backup contains")
         self.say(f"         The {LATER} later ones and the {LATER} changes are gone, as the plan announced.")
 
     def words(self) -> Mapping[str, object]:
-        """Return the values for a shell's greeting."""
+        """Return the values for the placeholders in a shell's greeting."""
         cluster = self.cluster
         known_hosts = show(cluster.ssh / "known_hosts")
         if " " in known_hosts:
@@ -199,10 +201,10 @@ class Story:
         }
 
     async def open_shell(self, greeting: str) -> None:
-        """Open a shell for the reader, on the laptop that reaches the hosts."""
-        programs = self.cluster.laptop / "bin"
-        programs.mkdir(exist_ok=True)
-        script = programs / "orchestrator"
+        """Open a shell for the user on the simulated laptop, which can reach the hosts."""
+        bin_directory = self.cluster.laptop / "bin"
+        bin_directory.mkdir(exist_ok=True)
+        script = bin_directory / "orchestrator"
         project, python = shlex.quote(str(HERE)), shlex.quote(sys.executable)
         script.write_text(f'#!/bin/sh\nPYTHONPATH={project} exec {python} -m orchestrator "$@"\n')
         script.chmod(0o755)
@@ -212,11 +214,11 @@ class Story:
         await process.wait()
 
 
-def configmaps(stem: str, count: int) -> dict[str, bytes]:
-    """Return keys and values as an API server would store that many ConfigMaps."""
+def configmaps(prefix: str, count: int) -> dict[str, bytes]:
+    """Return the keys and values of ``count`` ConfigMaps, as an API server would store them."""
     return {
-        f"{PREFIX}{stem}-{n:05d}": kubernetes_objects.object_bytes(
-            "v1", "ConfigMap", "demo", f"{stem}-{n:05d}", f"{stem}-{n}"
+        f"{PREFIX}{prefix}-{n:05d}": kubernetes_objects.object_bytes(
+            "v1", "ConfigMap", "demo", f"{prefix}-{n:05d}", f"{prefix}-{n}"
         )
         for n in range(count)
     }
@@ -238,11 +240,11 @@ This shell is on the operator's laptop. The cluster runs until you leave the she
 async def tell(arguments: argparse.Namespace) -> None:
     kind: type[Namespaces] | type[Folders] = Folders if arguments.no_namespaces else Namespaces
     cluster = Cluster(kind(arguments.folder, hosts(kind.subnet)))
-    story = Story(cluster, arguments.keys)
+    scenario = Story(cluster, arguments.keys)
     try:
-        await story.tell(arguments)
+        await scenario.tell(arguments)
         if arguments.keep:
-            await story.open_shell(KEPT)
+            await scenario.open_shell(KEPT)
     finally:
         await cluster.switch_off()
 

@@ -1,4 +1,4 @@
-"""The generated pages of docs/reference/, each with the function that makes it."""
+"""The generated pages of docs/reference/, and the function that renders each."""
 
 from __future__ import annotations
 

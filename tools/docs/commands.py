@@ -1,4 +1,4 @@
-"""docs/reference/commands.md, from the Typer app itself: every command, argument and option."""
+"""Generate docs/reference/commands.md from the CLI's definitions of commands, arguments and options."""
 
 from __future__ import annotations
 
@@ -38,14 +38,14 @@ the hosts with `sudo: password`; if no host has that setting, for all.
 
 
 def all_commands() -> dict[str, Any]:
-    """Every command, by the words that call it: `plan`, `snapshot verify`."""
-    found: dict[str, Any] = {}
+    """Return every command by its full name, such as `plan` or `snapshot verify`."""
+    commands: dict[str, Any] = {}
     for name, command in PROGRAM.commands.items():  # type: ignore[attr-defined]
-        below = getattr(command, "commands", None)
-        if not below or command.invoke_without_command:
-            found[name] = command
-        found |= {f"{name} {inner}": it for inner, it in (below or {}).items()}
-    return found
+        subcommands = getattr(command, "commands", None)
+        if not subcommands or command.invoke_without_command:
+            commands[name] = command
+        commands |= {f"{name} {subname}": subcommand for subname, subcommand in (subcommands or {}).items()}
+    return commands
 
 
 def options_of(command: Any) -> list[TyperOption]:
@@ -53,7 +53,7 @@ def options_of(command: Any) -> list[TyperOption]:
 
 
 def flags(command: Any) -> list[str]:
-    """Every option of a command, long and short."""
+    """Return all option flags of a command, long and short."""
     return [flag for option in options_of(command) for flag in (*option.opts, *option.secondary_opts)]
 
 
@@ -62,7 +62,7 @@ def arguments_of(command: Any) -> list[Any]:
 
 
 def page() -> str:
-    """The whole page."""
+    """Render the page as Markdown."""
     index = "".join(f"- [`{name}`](#{name.replace(' ', '-')})\n" for name in sorted(all_commands()))
     sections = "".join(_section(name, command) for name, command in sorted(all_commands().items()))
     return f"{HEAD}\n{index}\n{sections}{_program_section()}"
@@ -96,7 +96,7 @@ def _flags(option: TyperOption) -> str:
 
 
 def _notes(param: Any) -> str:
-    """What else one must know: required, the default, the least value."""
+    """Return a parameter's notes in parentheses: whether it is required, its default, whether it may be repeated."""
     notes = ["required"] if param.required and isinstance(param, TyperOption) else []
     switch = getattr(param, "is_flag", False) or getattr(param, "count", False)
     if param.default not in (None, "", (), []) and not switch and not callable(param.default):

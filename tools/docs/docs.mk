@@ -6,6 +6,6 @@ docs: $(PUBLISH_READY)
 	.venv/bin/sphinx-build -q -W -c tools/docs/site . build/site
 	@echo "open build/site/index.html"
 
-# A restore of the demo, and Debian's Chromium for the report.
+# Runs a demo restore, and needs Debian's Chromium for the screenshot of the report.
 docs-pictures: $(VENV_READY)
 	.venv/bin/python -m tools.docs.pictures

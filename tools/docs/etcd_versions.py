@@ -1,4 +1,4 @@
-"""docs/reference/etcd-versions.md, from the rules that the checks use."""
+"""Generate docs/reference/etcd-versions.md from the rules that the checks use."""
 
 from __future__ import annotations
 
@@ -64,15 +64,15 @@ tool to all masters.
 
 
 def page() -> str:
-    """The whole page."""
+    """Render the page as Markdown."""
     etcd = [f"etcd {dotted(server)}" for server in MINORS]
-    snapshots = _table("snapshot of", etcd, {f"etcd {dotted(written)}": _served(written) for written in MINORS})
+    snapshots = _table("snapshot of", etcd, {f"etcd {dotted(written)}": _snapshot_row(written) for written in MINORS})
     downgrades = {
-        f"{dotted(written)}, going down to {dotted(target)}": _in_downgrade(written, target)
+        f"{dotted(written)}, going down to {dotted(target)}": _downgrade_row(written, target)
         for target, written in pairwise(MINORS)
     }
     tools = {
-        name: (*(_restores(tool, server) for server in MINORS), _bumps(tool))
+        name: (*(_restore_cell(tool, server) for server in MINORS), _bump_cell(tool))
         for name, tool in ((f"{name} {dotted(version)}", _tool(name, version)) for name, version in _tools())
     }
     return "".join(
@@ -88,22 +88,22 @@ def _table(first: str, titles: list[str], rows: dict[str, tuple[str, ...]]) -> s
     return "".join(f"| {' | '.join(cells)} |\n" for cells in lines)
 
 
-def _served(written: Minor) -> tuple[str, ...]:
-    return _row(lambda server: "**no**" if why_not_started(server, written, None) else _back(written, server))
+def _snapshot_row(written: Minor) -> tuple[str, ...]:
+    return _row(lambda server: "**no**" if why_not_started(server, written, None) else _override_cell(written, server))
 
 
-def _in_downgrade(written: Minor, target: Minor) -> tuple[str, ...]:
+def _downgrade_row(written: Minor, target: Minor) -> tuple[str, ...]:
     def cell(server: Minor) -> str:
         if why_not_started(server, written, target):
             return "**no**"
         if server == target:
             return "yes"
-        return _back(written, server) if server < written else "yes, and continues"
+        return _override_cell(written, server) if server < written else "yes, and continues"
 
     return _row(cell)
 
 
-def _back(written: Minor, server: Minor) -> str:
+def _override_cell(written: Minor, server: Minor) -> str:
     return "override" if written > server else "yes"
 
 
@@ -119,13 +119,13 @@ def _tool(name: str, version: Minor, patch: int = NEWEST_PATCH) -> Tool:
     return Tool(ToolPlace.HOST, f"/usr/bin/{name}", f"{dotted(version)}.{patch}")
 
 
-def _restores(tool: Tool, server: Minor) -> str:
+def _restore_cell(tool: Tool, server: Minor) -> str:
     return "yes" if can_restore(tool, f"{dotted(server)}.0") else "**no**"
 
 
-def _bumps(tool: Tool) -> str:
-    """The first patch that can."""
+def _bump_cell(tool: Tool) -> str:
+    """Return the table cell that names the tool's first patch release that can bump the revision."""
     minor = tool.version.rpartition(".")[0]
-    able = (f"{minor}.{patch}" for patch in range(NEWEST_PATCH))
-    first = next(version for version in able if can_bump(Tool(tool.place, tool.path, version), version))
+    versions = (f"{minor}.{patch}" for patch in range(NEWEST_PATCH))
+    first = next(version for version in versions if can_bump(Tool(tool.place, tool.path, version), version))
     return "yes" if first.endswith(".0") else f"from {first}"

@@ -1,4 +1,4 @@
-"""docs/reference/inventory.md, from the JSON Schema of the inventory."""
+"""Generate docs/reference/inventory.md from the inventory's JSON Schema."""
 
 from __future__ import annotations
 
@@ -57,7 +57,7 @@ LINKS = {
 
 
 def page() -> str:
-    """The whole page."""
+    """Render the page as Markdown."""
     schema = declared_schema(DISTROS)
     return HEAD + "".join(_section(schema, *section) for section in SECTIONS)
 
@@ -66,7 +66,7 @@ def _section(schema: dict[str, Any], title: str, name: str, text: str) -> str:
     model = schema["$defs"][name] if name else schema
     settings = set(schema["$defs"]["Settings"]["properties"]) if name == "HostDeclaration" else set()
     rows = [
-        f"| `{key}` | {_kind(schema, value)} | {_default(model, key, value)} | {_meaning(schema, value)} |"
+        f"| `{key}` | {_describe_type(schema, value)} | {_default(model, key, value)} | {_description(schema, value)} |"
         for key, value in _in_order(model["properties"], model.get("required", []))
         if key not in settings
     ]
@@ -75,29 +75,31 @@ def _section(schema: dict[str, Any], title: str, name: str, text: str) -> str:
 
 
 def _in_order(properties: dict[str, Any], required: list[str]) -> Iterator[tuple[str, Any]]:
-    """Required keys first, as the schema orders them; then the others by name."""
+    """Yield the required keys in schema order, then the other keys sorted by name."""
     yield from ((key, properties[key]) for key in required)
     yield from sorted((key, value) for key, value in properties.items() if key not in required)
 
 
-def _kind(schema: dict[str, Any], value: dict[str, Any]) -> str:
-    """The kind of value, in words: `text`, `number`, `list of text`, or the words that it may be."""
+def _describe_type(schema: dict[str, Any], value: dict[str, Any]) -> str:
+    """Describe a value's type: `text`, `number`, `list of text`, or its allowed values."""
     if "const" in value:
         return f"`{json.dumps(value['const'])}`"
     if name := value.get("$ref", "").rpartition("/")[2]:
         if name in LINKS:
             return LINKS[name]
-        return _either([f"`{word}`" for word in schema["$defs"][name]["enum"]])
+        return _join_with_or([f"`{word}`" for word in schema["$defs"][name]["enum"]])
     if choices := value.get("anyOf") or value.get("oneOf"):
-        return _either([_kind(schema, choice) for choice in choices if choice.get("type") != "null"])
+        return _join_with_or([_describe_type(schema, choice) for choice in choices if choice.get("type") != "null"])
     if value["type"] == "array":
-        return f"list of {_kind(schema, value['items'])}"
+        return f"list of {_describe_type(schema, value['items'])}"
     if "patternProperties" in value:
-        return "names, each with a " + " ".join(_kind(schema, inner) for inner in value["patternProperties"].values())
+        return "names, each with a " + " ".join(
+            _describe_type(schema, inner) for inner in value["patternProperties"].values()
+        )
     return {"string": "text", "integer": "number", "boolean": "`true` or `false`"}[value["type"]]
 
 
-def _either(words: list[str]) -> str:
+def _join_with_or(words: list[str]) -> str:
     return " or ".join(filter(None, (", ".join(words[:-1]), words[-1])))
 
 
@@ -108,7 +110,7 @@ def _default(model: dict[str, Any], key: str, value: dict[str, Any]) -> str:
     return "" if default in (None, []) else f"`{default if isinstance(default, str) else json.dumps(default)}`"
 
 
-def _meaning(schema: dict[str, Any], value: dict[str, Any]) -> str:
+def _description(schema: dict[str, Any], value: dict[str, Any]) -> str:
     name = value.get("$ref", "").rpartition("/")[2]
     text = value.get("description") or (schema["$defs"][name].get("description", "") if name else "")
     return str(text).replace("|", "\\|")

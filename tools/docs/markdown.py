@@ -1,4 +1,4 @@
-"""What the tests read from the pages: blocks, inline code, titles, links."""
+"""Extract code blocks, inline code, headings and links from the Markdown pages, for the documentation tests."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).parents[2]
 GUIDES = sorted((ROOT / "README.md", ROOT / "CONTRIBUTING.md", ROOT / "tests/README.md", *ROOT.glob("docs/**/*.md")))
-"""The pages that people write, and the generated reference."""
+"""The handwritten pages and the generated reference."""
 
 ALL_PAGES = [*GUIDES, ROOT / "CHANGELOG.md", ROOT / "tests/standins/README.md"]
 
@@ -34,7 +34,7 @@ def name_of(page: Path) -> str:
 
 
 def blocks(text: str) -> list[Block]:
-    return [Block(found[2], found[3]) for found in _FENCED.finditer(text)]
+    return [Block(match[2], match[3]) for match in _FENCED.finditer(text)]
 
 
 def without_blocks(text: str) -> str:
@@ -42,13 +42,13 @@ def without_blocks(text: str) -> str:
 
 
 def command_lines(text: str) -> Iterator[str]:
-    """The lines of `sh` blocks and of indented blocks, without comments."""
+    """Yield the lines of `sh` blocks and of indented blocks, without comments."""
     for block in blocks(text):
         if block.language == "sh":
             yield from (line.partition(" #")[0].strip() for line in block.text.splitlines())
-    for found in _INDENTED.finditer(without_blocks(text)):
-        if not re.match(r"[-*] |\d+\. ", found[1]):
-            yield found[1].partition(" #")[0].strip()
+    for match in _INDENTED.finditer(without_blocks(text)):
+        if not re.match(r"[-*] |\d+\. ", match[1]):
+            yield match[1].partition(" #")[0].strip()
 
 
 def inline_codes(text: str) -> list[str]:
@@ -60,7 +60,7 @@ def titles(text: str) -> list[str]:
 
 
 def anchors(text: str) -> set[str]:
-    """The anchors that GitHub makes of the titles."""
+    """Return the anchors that GitHub generates for the headings."""
     return {re.sub(r"[^\w -]", "", title.lower()).replace(" ", "-") for title in titles(text)}
 
 
@@ -69,15 +69,15 @@ def links(text: str) -> list[str]:
 
 
 def table(text: str, first_cell: str) -> list[list[str]]:
-    """The cells of the table whose first header cell is ``first_cell``."""
-    _, found, rest = text.partition(f"\n| {first_cell} |")
-    assert found, f"no table {first_cell}"
+    """Return the cells of the table whose first header cell is ``first_cell``."""
+    _, header, rest = text.partition(f"\n| {first_cell} |")
+    assert header, f"no table {first_cell}"
     lines = rest.splitlines()[2:]
     end = next((number for number, line in enumerate(lines) if not line.startswith("|")), len(lines))
     return [[cell.strip() for cell in re.split(r"(?<!\\)\|", line.strip("|"))] for line in lines[:end]]
 
 
 def sections(text: str) -> dict[str, str]:
-    """The text below each `## title`."""
+    """Return the text under each `## heading`, by heading."""
     parts = re.split(r"^## (.+)$", text, flags=re.MULTILINE)
     return dict(zip(parts[1::2], parts[2::2], strict=True))

@@ -1,6 +1,6 @@
-"""`make docs-pictures`: the pictures of the pages, from what a restore of the demo has written on its laptop.
+"""`make docs-pictures`: render the documentation's screenshots from the files of a demo restore.
 
-`python -m tools.docs.pictures FOLDER` draws another run: FOLDER has its plan, journal and report.
+`python -m tools.docs.pictures DIRECTORY` renders another run, whose plan, journal and report are in DIRECTORY.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ PICTURES = ROOT / "docs" / "pictures"
 COLUMNS, MOST_BYTES = 100, 100_000
 INVENTORY = "orchestrator.yml"
 LAPTOP, SNAPSHOT = "ana@laptop", "/home/ana/backup.db"
-"""What the pictures show instead of the machine and the folder that the demo has used."""
+"""The screenshots show these instead of the machine and the path that the demo really used."""
 _FONTS = re.compile(r"@font-face \{.*?\}\s*", re.DOTALL)
 
 
@@ -42,7 +42,7 @@ def terminal() -> Console:
 
 
 def save(console: Console, name: str, command: str) -> None:
-    """Save what the console shows, without the fonts that a browser would load from elsewhere."""
+    """Save the console's output as SVG, without the fonts that a browser would load from other sites."""
     svg = console.export_svg(title=f"orchestrator {command}", unique_id=name)
     (PICTURES / f"{name}.svg").write_text(_FONTS.sub("", svg), encoding="utf-8")
 
@@ -50,25 +50,25 @@ def save(console: Console, name: str, command: str) -> None:
 def draw_status(plan: Plan, events: Sequence[Event]) -> None:
     """Draw what `status` showed between the first attempt, which was interrupted, and the second."""
     second = [event["kind"] for event in events].index("attempt", 1)
-    first, looked_at_s = events[:second], moment(str(events[second]["at_utc"]))
-    begun = first[0]
-    claim = Claim(plan.run, str(begun["attempt"]), LAPTOP, str(begun["at_utc"]), None)
+    first, now_s = events[:second], moment(str(events[second]["at_utc"]))
+    first_event = first[0]
+    claim = Claim(plan.run, str(first_event["attempt"]), LAPTOP, str(first_event["at_utc"]), None)
     records: dict[str, list[ActRecord]] = {host.name: [] for host in plan.inventory.hosts}
     for event in (event for event in first if event["kind"] == "step-ended"):
         name, _, host = str(event["step"]).partition("/")
         records[host].append(ActRecord(name, 1, ActState.ENDED, 0))
     claims = dict.fromkeys(plan.masters, claim)
     console = terminal()
-    found = outlook(plan, records, claims, "", outage(plan, first), looked_at_s)
-    print_status(console, plan, records, claims, INVENTORY, found)
+    run_outlook = outlook(plan, records, claims, "", outage(plan, first), now_s)
+    print_status(console, plan, records, claims, INVENTORY, run_outlook)
     save(console, "status", "status")
 
 
 def draw_live(plan: Plan, events: Sequence[Event]) -> None:
-    """Draw the moving screen while the masters start."""
-    phase = next(it for it in plan.phases if it.name == "start")
+    """Draw the live progress display while the masters start."""
+    phase = next(candidate for candidate in plan.phases if candidate.name == "start")
     titles = {step.id: step.title for step in phase.steps}
-    begin = next(number for number, it in enumerate(events) if it.get("phase") == "start")
+    begin = next(number for number, event in enumerate(events) if event.get("phase") == "start")
     clock = StillClock(moment(str(events[begin - 1]["at_utc"])))
     console = terminal()
     with LiveReporter(Console(file=io.StringIO(), width=COLUMNS), clock) as reporter:
@@ -84,19 +84,19 @@ def draw_live(plan: Plan, events: Sequence[Event]) -> None:
     save(console, "live", "restore")
 
 
-def draw(folder: Path) -> None:
+def draw(directory: Path) -> None:
     """Draw all pictures of a run that was interrupted once."""
     PICTURES.mkdir(exist_ok=True)
-    plan = Plan.model_validate_json((folder / "plan.json").read_text(encoding="utf-8"))
+    plan = Plan.model_validate_json((directory / "plan.json").read_text(encoding="utf-8"))
     plan = plan.model_copy(update={"snapshot_path": SNAPSHOT})
-    events = tuple(read_journal(folder))
+    events = tuple(read_journal(directory))
     console = terminal()
-    following = ours("restore", "--snapshot", SNAPSHOT).line(INVENTORY)
-    print_plan(console, plan, brief=True, next_step=following)
+    next_command = ours("restore", "--snapshot", SNAPSHOT).line(INVENTORY)
+    print_plan(console, plan, brief=True, next_step=next_command)
     save(console, "plan", "plan --snapshot backup.db --summary")
     draw_status(plan, events)
     draw_live(plan, events)
-    chromium(folder / "report.html", "--window-size=900,670", f"--screenshot={PICTURES / 'report.png'}")
+    chromium(directory / "report.html", "--window-size=900,670", f"--screenshot={PICTURES / 'report.png'}")
 
 
 def main(folders: Sequence[str]) -> int:

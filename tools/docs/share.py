@@ -1,8 +1,8 @@
-"""`make release`: manual pages and shell completions, from the Typer app itself.
+"""`make release`: generate man pages and shell completions from the CLI's definitions.
 
     python -m tools.docs.share ARCHIVE
 
-The archive has the folders in which a system looks for them: unpack it in /usr/local or ~/.local.
+The archive uses the standard directory layout, so it can be unpacked in /usr/local or ~/.local.
 """
 
 from __future__ import annotations
@@ -34,33 +34,35 @@ EXIT_CODES = markdown.ROOT / "docs/reference/exit-codes.md"
 
 
 def files(built_s: int) -> dict[str, str]:
-    """The text of every file, by its path below the folder in which the archive is unpacked."""
+    """Return the text of every file, by its path in the archive."""
     date = datetime.fromtimestamp(built_s, UTC).strftime("%Y-%m-%d")
-    pages = {"orchestrator": _program_page(date)}
-    pages |= {f"orchestrator-{name.replace(' ', '-')}": _page(name, it, date) for name, it in all_commands().items()}
-    found = {f"share/man/man1/{name}.1": text for name, text in pages.items()}
+    pages = {"orchestrator": _main_page(date)}
+    pages |= {
+        f"orchestrator-{name.replace(' ', '-')}": _page(name, command, date) for name, command in all_commands().items()
+    }
+    texts = {f"share/man/man1/{name}.1": text for name, text in pages.items()}
     for shell, path in COMPLETIONS.items():
-        asked = {"_ORCHESTRATOR_COMPLETE": f"source_{shell}"}
-        script = CliRunner().invoke(cli.app, prog_name="orchestrator", env=asked).stdout
-        found[path] = f"{script.strip()}\n"  # zsh reads `#compdef` on the first line alone
-    return found
+        environment = {"_ORCHESTRATOR_COMPLETE": f"source_{shell}"}
+        script = CliRunner().invoke(cli.app, prog_name="orchestrator", env=environment).stdout
+        texts[path] = f"{script.strip()}\n"  # zsh recognizes `#compdef` only on the first line
+    return texts
 
 
 def archive(texts: dict[str, str], built_s: int) -> bytes:
-    """A .tar.gz with these files. The same texts give the same bytes."""
-    packed = io.BytesIO()
-    with gzip.GzipFile("", "wb", fileobj=packed, mtime=built_s) as file, tarfile.open(fileobj=file, mode="w") as tar:
+    """Return a reproducible .tar.gz with these files."""
+    buffer = io.BytesIO()
+    with gzip.GzipFile("", "wb", fileobj=buffer, mtime=built_s) as file, tarfile.open(fileobj=file, mode="w") as tar:
         for name, text in sorted(texts.items()):
             entry = tarfile.TarInfo(name)
             entry.size, entry.mtime, entry.mode = len(text.encode()), built_s, 0o644
             tar.addfile(entry, io.BytesIO(text.encode()))
-    return packed.getvalue()
+    return buffer.getvalue()
 
 
 # --- Manual pages ---------------------------------------------------------------------------------------
 
 
-def _program_page(date: str) -> str:
+def _main_page(date: str) -> str:
     first, *rest = str(PROGRAM.help).split("\n\n")
     lines = [*_head("orchestrator", date, first), ".SH SYNOPSIS", r"\fBorchestrator\fR \fICOMMAND\fR [\fIOPTION\fR]..."]
     lines += [".SH DESCRIPTION", *(_roff(_one_line(text)) for text in rest), ".SH COMMANDS"]
@@ -74,7 +76,7 @@ def _program_page(date: str) -> str:
 
 def _page(name: str, command: Any, date: str) -> str:
     text, _, example = str(command.help).partition("Example: ")
-    words = [argument_name(it) for it in arguments_of(command)]
+    words = [argument_name(argument) for argument in arguments_of(command)]
     synopsis = " ".join((rf"\fBorchestrator {_roff(name)}\fR", *(rf"\fI{_roff(word)}\fR" for word in words)))
     lines = [*_head(f"orchestrator {name}", date, _first_sentence(command)), ".SH SYNOPSIS"]
     lines += [rf"{synopsis} [\fIOPTION\fR]...", ".SH DESCRIPTION", _roff(_one_line(text)), ".SH OPTIONS"]
@@ -88,10 +90,10 @@ def _page(name: str, command: Any, date: str) -> str:
     return "\n".join((*lines, ""))
 
 
-def _head(title: str, date: str, what: str) -> Iterator[str]:
+def _head(title: str, date: str, summary: str) -> Iterator[str]:
     page = title.replace(" ", "-")
     yield f'.TH {_roff(page.upper())} 1 {date} "orchestrator {__version__}" "orchestrator"'
-    yield from (".SH NAME", rf"{_roff(page)} \- {_roff(what.rstrip('.'))}")
+    yield from (".SH NAME", rf"{_roff(page)} \- {_roff(summary.rstrip('.'))}")
 
 
 def _first_sentence(command: Any) -> str:
@@ -103,7 +105,7 @@ def _one_line(text: str) -> str:
 
 
 def _roff(text: str) -> str:
-    """Text for troff: a hyphen that can be copied, and no character that begins a request."""
+    """Escape text for troff, so that hyphens can be copied and no leading character starts a request."""
     text = text.replace("\\", r"\e").replace("-", r"\-").replace("`", "")
     return rf"\&{text}" if text.startswith((".", "'")) else text
 

@@ -1,4 +1,4 @@
-"""The demo as its reader starts it: the whole story with both kinds of hosts, and every way to end it."""
+"""Run the demo as a user would: the whole scenario with both kinds of hosts, and every way to stop it."""
 
 from __future__ import annotations
 
@@ -20,13 +20,13 @@ import pytest
 from tools.demo.hosts import LAPTOP_NAMESPACES
 
 PROJECT = Path(__file__).parents[3]
-STORY_S = 60
+SCENARIO_S = 60
 pytestmark = pytest.mark.e2e
 
 
 @pytest.fixture
-def folder(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Path]:
-    """The demo's folder. Demos without namespaces have the same loopback addresses, so they run one at a time."""
+def directory(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Path]:
+    """The demo's directory. Demos without namespaces share loopback addresses, so they run one at a time."""
     options = getattr(request.node, "callspec", None) and request.node.callspec.params["options"]
     with Path(tempfile.gettempdir(), f"orchestrator-demo-tests-{os.getuid()}").open("w") as lock:
         if options is None or "--no-namespaces" in options:
@@ -35,9 +35,9 @@ def folder(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Path]:
 
 
 @contextlib.contextmanager
-def demo(folder: Path, *options: str) -> Iterator[subprocess.Popen[str]]:
+def demo(directory: Path, *options: str) -> Iterator[subprocess.Popen[str]]:
     """Run a demo as from a terminal, in its own process group."""
-    argv = [sys.executable, "-m", "tools.demo", "--folder", str(folder), *options]
+    argv = [sys.executable, "-m", "tools.demo", "--folder", str(directory), *options]
     with subprocess.Popen(
         argv,
         cwd=PROJECT,
@@ -54,15 +54,15 @@ def demo(folder: Path, *options: str) -> Iterator[subprocess.Popen[str]]:
                 process.terminate()
 
 
-def processes_of(folder: Path) -> list[str]:
-    """Return the commands of processes with that folder in their command or environment."""
-    found = []
+def processes_of(directory: Path) -> list[str]:
+    """Return the command lines of the processes that have the directory in their arguments or environment."""
+    commands = []
     for process in Path("/proc").glob("[0-9]*"):
         with contextlib.suppress(OSError):
             command = (process / "cmdline").read_bytes()
-            if str(folder).encode() in command + (process / "environ").read_bytes():
-                found.append(command.replace(b"\0", b" ").decode())
-    return found
+            if str(directory).encode() in command + (process / "environ").read_bytes():
+                commands.append(command.replace(b"\0", b" ").decode())
+    return commands
 
 
 def wait_for(process: subprocess.Popen[str], text: str) -> None:
@@ -71,46 +71,50 @@ def wait_for(process: subprocess.Popen[str], text: str) -> None:
     for line in process.stdout:
         if text in line:
             return
-    pytest.fail(f"the demo ended before it said {text!r}")
+    pytest.fail(f"the demo exited before it printed {text!r}")
 
 
-def test_story_without_namespaces_in_a_path_with_a_space(folder: Path) -> None:
-    folder = folder.with_name("my demo")
-    with demo(folder, "--keys", "500", "--no-namespaces") as process:
-        output, _ = process.communicate(timeout=5 * STORY_S)
+def test_demo_runs_without_namespaces_in_a_path_with_a_space(directory: Path) -> None:
+    directory = directory.with_name("my demo")
+    with demo(directory, "--keys", "500", "--no-namespaces") as process:
+        output, _ = process.communicate(timeout=5 * SCENARIO_S)
     assert process.returncode == 0, output
     assert len(re.findall(r"master-\d: 500 of 500 ConfigMaps as in the backup, 0 others", output)) == 3
     assert "in its own namespaces" not in output
-    assert {path.name for path in folder.iterdir()} <= {"README", "cache", "inventory.yml", "laptop", "snapshot.db"}
+    assert {path.name for path in directory.iterdir()} <= {"README", "cache", "inventory.yml", "laptop", "snapshot.db"}
 
 
-def test_restore_typed_by_hand(folder: Path) -> None:
-    """Every command of the runbook, typed on its host, ends as the runbook says; then the cluster has the backup."""
-    with demo(folder, "--keys", "500", "--by-hand") as process:
-        output, _ = process.communicate(timeout=10 * STORY_S)
+def test_restore_typed_by_hand(directory: Path) -> None:
+    """Every runbook command gives the documented result on its host, and the cluster ends up with the backup's data."""
+    with demo(directory, "--keys", "500", "--by-hand") as process:
+        output, _ = process.communicate(timeout=10 * SCENARIO_S)
     assert process.returncode == 0, output
     assert len(re.findall(r"master-\d: 500 of 500 ConfigMaps as in the backup, 0 others", output)) == 3
-    assert re.search(r"restore +\S+ ago +complete", output)  # `status` knows the run like any other
+    assert re.search(r"restore +\S+ ago +complete", output)  # `status` lists the run like any other
     assert "Roll back a restore on demo" in output
 
 
-def test_newcomer_needs_no_manual(folder: Path) -> None:
-    """From an empty folder to a proven cluster in under ten commands, with Ctrl-C in the middle."""
-    with demo(folder, "--keys", "500", "--newcomer") as process:
-        output, _ = process.communicate(timeout=10 * STORY_S)
+def test_newcomer_restores_without_reading_the_docs(directory: Path) -> None:
+    """A newcomer gets from an empty directory to a proven cluster in under ten commands, despite a Ctrl-C."""
+    with demo(directory, "--keys", "500", "--newcomer") as process:
+        output, _ = process.communicate(timeout=10 * SCENARIO_S)
     assert process.returncode == 0, output
     typed = re.findall(r"^\$ orchestrator (\S+)", output, re.MULTILINE)
-    assert ("in its own namespaces" in output, processes_of(folder), (folder / "hosts").exists()) == (True, [], False)
+    assert ("in its own namespaces" in output, processes_of(directory), (directory / "hosts").exists()) == (
+        True,
+        [],
+        False,
+    )
     assert typed == ["init", "check", "plan", "restore", "status", "resume", "status", "report"]
     assert len(re.findall(r"master-\d: 500 of 500 ConfigMaps as in the backup, 0 others", output)) == 3
 
 
-def test_shell_before_the_restore(folder: Path) -> None:
-    with demo(folder, "--keys", "100", "--yourself", "--keep") as process:
-        output, _ = process.communicate(timeout=10 * STORY_S)
+def test_yourself_opens_a_shell_before_the_restore(directory: Path) -> None:
+    with demo(directory, "--keys", "100", "--yourself", "--keep") as process:
+        output, _ = process.communicate(timeout=10 * SCENARIO_S)
     assert process.returncode == 0, output
     assert "orchestrator init root@" in output
-    assert (folder / "hosts/master-1").is_dir()
+    assert (directory / "hosts/master-1").is_dir()
 
 
 @pytest.mark.parametrize(
@@ -122,50 +126,50 @@ def test_shell_before_the_restore(folder: Path) -> None:
         (signal.SIGKILL, ("--no-namespaces",)),
     ],
 )
-def test_ended_early(folder: Path, number: signal.Signals, options: tuple[str, ...]) -> None:
-    """Ctrl-C reaches the whole process group; the other signals only the demo's first process.
+def test_interrupted_demo_leaves_no_process(directory: Path, number: signal.Signals, options: tuple[str, ...]) -> None:
+    """Ctrl-C reaches the whole process group; the other signals reach only the demo's first process.
 
-    After a SIGKILL nobody cleans up, and each kind of hosts ends in its own way.
+    No cleanup code runs after SIGKILL, so each kind of host has its own mechanism to exit.
     """
-    with demo(folder, "--keys", "200", *options) as process:
+    with demo(directory, "--keys", "200", *options) as process:
         wait_for(process, "After the backup")
-        assert processes_of(folder) != []
+        assert processes_of(directory) != []
         if number is signal.SIGINT:
             os.killpg(process.pid, number)
         else:
             process.send_signal(number)
         assert process.wait(timeout=60) == {signal.SIGINT: 130, signal.SIGTERM: 143, signal.SIGKILL: -9}[number]
-    until = time.monotonic() + (10 if number is signal.SIGKILL else 0)
-    while processes_of(folder) and time.monotonic() < until:
+    deadline = time.monotonic() + (10 if number is signal.SIGKILL else 0)
+    while processes_of(directory) and time.monotonic() < deadline:
         time.sleep(0.1)
-    assert processes_of(folder) == []
+    assert processes_of(directory) == []
 
 
-def refusal(folder: Path, *options: str) -> str:
+def refusal_output(directory: Path, *options: str) -> str:
     """Return the demo's output when it refuses to start."""
-    with demo(folder, *options) as process:
+    with demo(directory, *options) as process:
         output, _ = process.communicate(timeout=60)
     assert process.returncode == 64, output
     return output
 
 
-def test_port_in_use_is_refused(folder: Path) -> None:
+def test_port_in_use_is_refused(directory: Path) -> None:
     with socket.create_server(("127.77.0.12", 2380)):
-        assert "master-2 needs 127.77.0.12:2380" in refusal(folder, "--no-namespaces")
+        assert "master-2 needs 127.77.0.12:2380" in refusal_output(directory, "--no-namespaces")
 
 
-def test_folder_with_other_files_is_refused(folder: Path) -> None:
-    folder.mkdir()
-    (folder / "thesis.txt").write_text("mine")
-    assert "contains files that are not a demo's" in refusal(folder)
-    assert [path.name for path in folder.iterdir()] == ["thesis.txt"]
+def test_directory_with_other_files_is_refused(directory: Path) -> None:
+    directory.mkdir()
+    (directory / "thesis.txt").write_text("mine")
+    assert "contains files that are not a demo's" in refusal_output(directory)
+    assert [path.name for path in directory.iterdir()] == ["thesis.txt"]
 
 
-def test_folder_in_use_is_refused(folder: Path) -> None:
-    folder.mkdir()
-    with (folder / "README").open("w") as lock:
+def test_directory_in_use_is_refused(directory: Path) -> None:
+    directory.mkdir()
+    with (directory / "README").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
-        assert "another demo runs" in refusal(folder)
+        assert "another demo runs" in refusal_output(directory)
 
 
 def test_reason_for_missing_namespaces(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -176,5 +180,5 @@ def test_reason_for_missing_namespaces(tmp_path: Path, monkeypatch: pytest.Monke
         "import pathlib; from tools.demo.hosts import why_no_namespaces; "
         f"print(why_no_namespaces(pathlib.Path({str(tmp_path)!r})))"
     )
-    said = subprocess.run([*argv, probe], cwd=PROJECT, capture_output=True, text=True, check=True).stdout
-    assert "unshare" in said
+    output = subprocess.run([*argv, probe], cwd=PROJECT, capture_output=True, text=True, check=True).stdout
+    assert "unshare" in output

@@ -1,4 +1,4 @@
-"""The demo's hosts alone: SSH that behaves like OpenSSH's server, and the stand-ins for systemd and Docker."""
+"""Test the demo's hosts: an SSH server that behaves like OpenSSH, and the stand-ins for systemd and Docker."""
 
 from __future__ import annotations
 
@@ -19,15 +19,14 @@ from tools.demo.hosts import Folders, Host
 
 pytestmark = pytest.mark.e2e
 
-# Differs from the demo's own addresses and from those of other processes of these tests, which may run at the same
-# time.
+# The subnet differs from the demo's and from those of other test workers, which may run at the same time.
 SUBNET = f"127.77.{1 + int(os.environ.get('PYTEST_XDIST_WORKER', 'gw0').removeprefix('gw'))}"
 UNITS = "kublr kublr-kubelet docker docker.socket"
 
 
 @contextlib.asynccontextmanager
-async def up(folder: Path, masters: int, workers: int) -> AsyncIterator[Cluster]:
-    cluster = Cluster(Folders(folder, hosts(SUBNET, masters, workers)))
+async def running_cluster(directory: Path, masters: int, workers: int) -> AsyncIterator[Cluster]:
+    cluster = Cluster(Folders(directory, hosts(SUBNET, masters, workers)))
     cluster.make()
     try:
         await cluster.switch_on()
@@ -38,7 +37,7 @@ async def up(folder: Path, masters: int, workers: int) -> AsyncIterator[Cluster]
 
 @pytest.fixture
 async def worker(tmp_path: Path) -> AsyncIterator[tuple[Cluster, Host]]:
-    async with up(tmp_path, masters=0, workers=1) as cluster:
+    async with running_cluster(tmp_path, masters=0, workers=1) as cluster:
         yield cluster, cluster.site.hosts[0]
 
 
@@ -46,26 +45,26 @@ async def states(cluster: Cluster, host: Host) -> list[str]:
     return (await cluster.run(host, f"systemctl is-active {UNITS}; true")).split()
 
 
-async def until(cluster: Cluster, host: Host, command: str, wanted: str, patience_s: float = 15.0) -> None:
-    """Wait until the command prints ``wanted``."""
-    give_up = time.monotonic() + patience_s
-    while (said := (await cluster.run(host, f"{command}; true")).strip()) != wanted:
-        assert time.monotonic() < give_up, said
+async def wait_for_output(cluster: Cluster, host: Host, command: str, expected: str, timeout_s: float = 15.0) -> None:
+    """Wait until the command prints ``expected``."""
+    deadline = time.monotonic() + timeout_s
+    while (output := (await cluster.run(host, f"{command}; true")).strip()) != expected:
+        assert time.monotonic() < deadline, output
         await asyncio.sleep(0.2)
 
 
-async def test_login_is_root_and_commands_are_whole(worker: tuple[Cluster, Host]) -> None:
+async def test_login_is_root_and_passes_streams_and_exit_status(worker: tuple[Cluster, Host]) -> None:
     cluster, host = worker
     async with cluster.connected(host) as connection:
         assert (await connection.run("id -u", check=True)).stdout == "0\n"
-        answer = await connection.run("cat; echo no >&2; exit 7", input="yes")
-        assert (answer.stdout, answer.stderr, answer.exit_status) == ("yes", "no\n", 7)
+        result = await connection.run("cat; echo no >&2; exit 7", input="yes")
+        assert (result.stdout, result.stderr, result.exit_status) == ("yes", "no\n", 7)
         assert (await connection.run("kill -9 $$")).exit_signal == ("KILL", False, "", "en-US")
-        many = await connection.run("head -c 20000000 /dev/zero", encoding=None, check=True)
-        assert len(many.stdout or b"") == 20_000_000
+        large = await connection.run("head -c 20000000 /dev/zero", encoding=None, check=True)
+        assert len(large.stdout or b"") == 20_000_000
 
 
-async def test_more_sessions_than_openssh_allows(worker: tuple[Cluster, Host]) -> None:
+async def test_sessions_beyond_the_openssh_limit_are_refused(worker: tuple[Cluster, Host]) -> None:
     cluster, host = worker
     async with cluster.connected(host) as connection:
         for _ in range(MAX_SESSIONS):
@@ -79,7 +78,7 @@ async def test_command_survives_lost_connection(worker: tuple[Cluster, Host], tm
     async with cluster.connected(host) as connection:
         await connection.create_process(f"sleep 1; touch {tmp_path}/done; cat; touch {tmp_path}/stdin-ended")
         connection.abort()
-    await until(cluster, host, f"ls {tmp_path}/done {tmp_path}/stdin-ended | wc -l", "2")
+    await wait_for_output(cluster, host, f"ls {tmp_path}/done {tmp_path}/stdin-ended | wc -l", "2")
 
 
 async def test_other_keys_are_refused(worker: tuple[Cluster, Host]) -> None:
@@ -91,7 +90,7 @@ async def test_other_keys_are_refused(worker: tuple[Cluster, Host]) -> None:
 
 async def test_hold_survives_reboot_and_docker_socket(worker: tuple[Cluster, Host]) -> None:
     cluster, host = worker
-    await until(cluster, host, f"systemctl is-active {UNITS} | sort -u", "active")
+    await wait_for_output(cluster, host, f"systemctl is-active {UNITS} | sort -u", "active")
     hold, units = cluster.site.on_host(host, "/root/hold"), cluster.site.on_host(host, "/etc/systemd/system")
     await cluster.run(
         host,
@@ -116,26 +115,26 @@ async def test_hold_survives_reboot_and_docker_socket(worker: tuple[Cluster, Hos
     await cluster.run(host, f"rm {hold} && systemctl start docker.socket && docker ps")
     assert await states(cluster, host) == ["inactive", "inactive", "active", "active"]
     await cluster.run(host, "systemctl start kublr")
-    await until(cluster, host, f"systemctl is-active {UNITS} | sort -u", "active")
+    await wait_for_output(cluster, host, f"systemctl is-active {UNITS} | sort -u", "active")
 
 
 async def test_containers_follow_their_services(tmp_path: Path) -> None:
-    async with up(tmp_path, masters=1, workers=0) as cluster:
+    async with running_cluster(tmp_path, masters=1, workers=0) as cluster:
         (host,) = cluster.masters
         await cluster.healthy(cluster.masters)
         etcd = "docker ps --format '{{.Names}}' | grep k8s_etcd_"
         name = (await cluster.run(host, etcd)).strip()
         db = cluster.site.on_host(host, f"{DATA}/member/snap/db")
-        taken = f"flock -n {db} true && echo free || echo taken"
+        lock_state = f"flock -n {db} true && echo free || echo taken"
 
         await cluster.run(host, "systemctl stop kublr kublr-kubelet")
         assert (await cluster.run(host, etcd)).strip() == name, "stopping the kubelet must leave containers running"
-        assert (await cluster.run(host, taken)).strip() == "taken"
+        assert (await cluster.run(host, lock_state)).strip() == "taken"
         await cluster.run(host, "systemctl stop docker docker.socket")
-        assert (await cluster.run(host, taken)).strip() == "free"
+        assert (await cluster.run(host, lock_state)).strip() == "free"
 
         await cluster.run(host, "systemctl start kublr")
         await cluster.healthy(cluster.masters)
-        again = (await cluster.run(host, etcd)).strip()
-        assert again == name.removesuffix("_0") + "_1"
-        assert '"etcd-version":"3.5.1"' in await cluster.run(host, f"docker logs {again}")
+        restarted = (await cluster.run(host, etcd)).strip()
+        assert restarted == name.removesuffix("_0") + "_1"
+        assert '"etcd-version":"3.5.1"' in await cluster.run(host, f"docker logs {restarted}")

@@ -1,4 +1,4 @@
-"""The release's manual pages and completions: true to the program, and read by the programs that they are for."""
+"""The release's man pages and completions match the CLI, and groff and the shells can read them."""
 
 from __future__ import annotations
 
@@ -18,22 +18,22 @@ FILES = share.files(1_700_000_000)
 PAGES = {name: text for name, text in FILES.items() if name.endswith(".1")}
 
 
-def shown(text: str) -> str:
-    """What a reader sees; troff reports every request that it does not know."""
-    ended = subprocess.run(("groff", "-man", "-ww", "-Tascii", "-P-cbou"), input=text, capture_output=True, text=True)
-    assert ended.stderr == ""
-    return ended.stdout
+def render(text: str) -> str:
+    """Render a man page, and fail if groff warns about an unknown request."""
+    result = subprocess.run(("groff", "-man", "-ww", "-Tascii", "-P-cbou"), input=text, capture_output=True, text=True)
+    assert result.stderr == ""
+    return result.stdout
 
 
 @pytest.mark.parametrize("name", sorted(all_commands()))
 def test_page_has_every_option(name: str) -> None:
-    text = shown(PAGES[f"share/man/man1/orchestrator-{name.replace(' ', '-')}.1"])
+    text = render(PAGES[f"share/man/man1/orchestrator-{name.replace(' ', '-')}.1"])
     assert [flag for flag in flags(all_commands()[name]) if flag not in text] == []
     assert f"orchestrator {name}" in text
     assert "EXAMPLE" in text
 
 
-def test_program_has_every_command_and_exit_status() -> None:
+def test_main_page_has_every_command_and_exit_status() -> None:
     text = PAGES["share/man/man1/orchestrator.1"].replace("\\-", "-")
     assert [name for name in all_commands() if f"\\fB{name}\\fR" not in text] == []
     assert "\\fB20\\fR" in text

@@ -1,4 +1,4 @@
-"""The parts of `make bench-transfer` that need no lab: its file, its time budget and its figures."""
+"""Test the parts of `make bench-transfer` that need no lab: its file, its time budget and its results."""
 
 from __future__ import annotations
 
@@ -23,12 +23,12 @@ def test_file_is_reproducible_and_compresses_five_times() -> None:
     assert 4 < len(whole) / len(zlib.compress(whole)) < 6
 
 
-def rounds(contender: str, link: Link, took_s: float, sent_bytes: float = COPY) -> list[Round]:
+def rounds(variant: str, link: Link, took_s: float, sent_bytes: float = COPY) -> list[Round]:
     """Return rounds with three masters, and with five in twice the time."""
-    child = Child(Figures(took_s, lag_s=0.034, cpu_s=7), 40_000_000) if contender in (OURS, ALONE) else None
-    scale = 10 if link is SLOW and contender != OURS else 1
+    child = Child(Figures(took_s, lag_s=0.034, cpu_s=7), 40_000_000) if variant in (OURS, ALONE) else None
+    scale = 10 if link is SLOW and variant != OURS else 1
     return [
-        Round(contender, link, masters, took_s * more, sent_bytes, scale, child) for masters, more in ((3, 1), (5, 2))
+        Round(variant, link, masters, took_s * factor, sent_bytes, scale, child) for masters, factor in ((3, 1), (5, 2))
     ]
 
 
@@ -59,7 +59,7 @@ def test_slow_rounds_use_slice_or_are_left_out() -> None:
     assert bench.scale_of(PYINFRA, OPEN, 3) == 0
 
 
-def test_ratios_compare_with_the_limit_and_the_fastest_other_tool() -> None:
+def test_ratios_compare_with_the_limit_and_the_fastest_baseline() -> None:
     assert ratios(FULL).splitlines() == [
         "ratio limit-3-masters-50mbit: 1.05",
         "ratio limit-5-masters-50mbit: 2.10",
@@ -75,7 +75,7 @@ def test_ratios_compare_with_the_limit_and_the_fastest_other_tool() -> None:
     ]
 
 
-def test_missing_figures_are_marked() -> None:
+def test_missing_results_are_marked() -> None:
     lines = ratios(Results(rounds(SCP, FAST, 20), COPY)).splitlines()
     assert len(lines) == 11
     assert all("not measured" in line for line in lines)

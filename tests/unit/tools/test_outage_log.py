@@ -1,4 +1,4 @@
-"""What the real lab's probe has logged, read: how long each API server was away, and what outlived its etcd."""
+"""Test the summary of the real lab's probe log: each API server's downtime, and processes that outlived etcd."""
 
 from __future__ import annotations
 
@@ -9,8 +9,8 @@ import pytest
 from tests.e2e.real.outage import read
 
 
-def _sample(at: float, host: str, answer: str) -> dict[str, object]:
-    return {"at": at + 0.02, "asked": at, "host": host, "readyz": answer}
+def _sample(at: float, host: str, response: str) -> dict[str, object]:
+    return {"at": at + 0.02, "asked": at, "host": host, "readyz": response}
 
 
 def _change(at: float, change: str, process: str, pid: int) -> dict[str, object]:
@@ -21,40 +21,40 @@ def _lines(*records: dict[str, object]) -> list[str]:
     return [json.dumps(record) + "\n" for record in records]
 
 
-def test_outage_lasts_until_the_server_answers_for_good() -> None:
-    answers = ["ok", "ConnectionRefusedError", "ok", "500", "ok", "ok"]
-    summary = read(_lines(*(_sample(100 + number, "m1", answer) for number, answer in enumerate(answers))))
+def test_outage_lasts_until_the_server_stays_ready() -> None:
+    responses = ["ok", "ConnectionRefusedError", "ok", "500", "ok", "ok"]
+    summary = read(_lines(*(_sample(100 + number, "m1", response) for number, response in enumerate(responses))))
     assert summary.away == {"m1": pytest.approx(3.0)}
     assert list(summary.away_at["m1"]) == pytest.approx([1.0, 4.0])
     assert summary.failed == {"m1": pytest.approx(2.0)}
 
 
-def test_longest_break_ignores_a_single_question_without_answer() -> None:
-    answers = ["ok", "500", "ok", "500", "500", "500", "ok", "500"]
-    summary = read(_lines(*(_sample(number, "m1", answer) for number, answer in enumerate(answers))))
+def test_longest_outage_ignores_a_single_failed_probe() -> None:
+    responses = ["ok", "500", "ok", "500", "500", "500", "ok", "500"]
+    summary = read(_lines(*(_sample(number, "m1", response) for number, response in enumerate(responses))))
     assert summary.longest == {"m1": pytest.approx(3.0)}
 
 
-def test_none_answers_only_while_all_are_away() -> None:
+def test_total_outage_counts_only_while_all_servers_are_down() -> None:
     first = ["ok", "500", "500", "500", "ok"]
     second = ["ok", "ok", "500", "ok", "ok"]
     samples = [
-        _sample(10 * number + offset, host, answers[number])
+        _sample(10 * number + offset, host, responses[number])
         for number in range(5)
-        for offset, host, answers in ((0, "m1", first), (0.1, "m2", second))
+        for offset, host, responses in ((0, "m1", first), (0.1, "m2", second))
     ]
     summary = read(_lines(*samples))
     assert summary.none == pytest.approx(10.0)
     assert summary.away == {"m1": pytest.approx(30.0), "m2": pytest.approx(10.0)}
 
 
-def test_server_that_answers_always_was_never_away() -> None:
+def test_server_that_always_responds_has_no_downtime() -> None:
     summary = read(_lines(_sample(1, "m1", "ok"), _sample(2, "m1", "ok")))
     assert summary.away == {"m1": 0.0}
     assert "m1: never away" in summary.text()
 
 
-def test_api_server_that_lives_beside_a_younger_etcd_lingers() -> None:
+def test_api_server_that_outlives_its_etcd_lingers() -> None:
     summary = read(
         _lines(
             _sample(0, "m1", "ok"),
@@ -72,7 +72,7 @@ def test_api_server_that_lives_beside_a_younger_etcd_lingers() -> None:
     assert "LINGERS: m1 kube-apiserver pid 10" in summary.text()
 
 
-def test_api_server_that_ends_before_etcd_starts_does_not_linger() -> None:
+def test_api_server_that_exits_before_etcd_starts_does_not_linger() -> None:
     summary = read(
         _lines(
             _sample(0, "m1", "ok"),
@@ -87,7 +87,7 @@ def test_api_server_that_ends_before_etcd_starts_does_not_linger() -> None:
 
 
 @pytest.mark.parametrize("last_seen", [70.9, 71, 71.1])
-def test_a_question_for_etcds_version_is_no_etcd(last_seen: float) -> None:
+def test_etcd_version_query_does_not_count_as_an_etcd_start(last_seen: float) -> None:
     summary = read(
         _lines(
             _sample(0, "m1", "ok"),
@@ -113,7 +113,7 @@ def test_api_server_that_starts_before_the_restored_etcd_does_not_linger() -> No
     assert summary.lingering() == ()
 
 
-def test_old_processes_that_live_when_the_new_ones_start_outlive_the_stop() -> None:
+def test_old_processes_still_running_when_new_ones_start_outlive_the_stop() -> None:
     summary = read(
         _lines(
             _sample(0, "m1", "ok"),
@@ -129,12 +129,16 @@ def test_old_processes_that_live_when_the_new_ones_start_outlive_the_stop() -> N
     assert [life.pid for life in summary.outlived(25)] == [10]
 
 
-def test_outage_of_all_lasts_from_the_first_server_away_to_the_last_one_back() -> None:
-    answers = {"m1": ("ok", "500", "ok", "ok"), "m2": ("ok", "ok", "500", "ok")}
-    samples = [_sample(number, host, answer) for host, some in answers.items() for number, answer in enumerate(some)]
+def test_overall_outage_lasts_from_first_server_down_to_last_server_back() -> None:
+    responses = {"m1": ("ok", "500", "ok", "ok"), "m2": ("ok", "ok", "500", "ok")}
+    samples = [
+        _sample(number, host, response)
+        for host, host_responses in responses.items()
+        for number, response in enumerate(host_responses)
+    ]
     assert read(_lines(*samples)).every_server_s == pytest.approx(2.0)
     assert read(_lines(_sample(0, "m1", "ok"))).every_server_s == 0.0
 
 
-def test_line_that_was_cut_is_not_read() -> None:
+def test_truncated_line_is_ignored() -> None:
     assert read([*_lines(_sample(1, "m1", "ok")), '{"at": 2, "ho']).away == {"m1": 0.0}

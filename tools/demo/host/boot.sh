@@ -1,8 +1,8 @@
 #!/bin/sh
-# boot.sh FOLDER NAME SHOWN... -- PROGRAM ARG...
-# Switches a demo host on: builds its own root, then becomes its first process, PROGRAM.
-# The host's /etc, /mnt, /opt, /root and /var are folders in FOLDER and survive a reboot; /run and /tmp do not. Programs
-# and libraries are this machine's, read-only, and so are the paths SHOWN.
+# boot.sh DIRECTORY NAME SHARED... -- COMMAND ARG...
+# Boots a demo host: builds its root file system, then executes COMMAND as its init process.
+# The host's /etc, /mnt, /opt, /root and /var are in DIRECTORY and survive a reboot; /run and /tmp do not. This
+# machine's binaries and libraries, and the SHARED paths, are mounted read-only.
 # Runs as root in namespaces (user, mount, uts, pid) that its caller created.
 set -eu
 

@@ -1,13 +1,13 @@
-"""The first process of a demo host: starts its services and its SSH server, and ends with all of them.
+"""The init process of a demo host: starts the services and the SSH server, and kills them all when it exits.
 
     init.py SSHD-ARGUMENT...
 
-In a process namespace it is number 1. On a host that is only a folder it adopts orphans too
-(``PR_SET_CHILD_SUBREAPER``, prctl(2)), so that every process of the host descends from it. It ends on SIGTERM (sent
-by the stand-in's ``systemctl reboot``), when its SSH server ends, or when its parent, which simulates the power
+In a PID namespace it is PID 1. On a host that is only a directory it also adopts orphans
+(``PR_SET_CHILD_SUBREAPER``, prctl(2)), so that every process of the host descends from it. It exits on SIGTERM (sent
+by the stand-in's ``systemctl reboot``), when its SSH server exits, or when its parent, which simulates the power
 supply, is gone (``PR_SET_PDEATHSIG``).
 
-This file imports nothing of the project, so that it can be copied into a host and run there.
+This file imports nothing from the project, so that it can be copied to a host and run there.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ LIBC = ctypes.CDLL(None)
 def main() -> None:
     adopt_orphans()
     die_with_parent(signal.SIGTERM)
-    signal.signal(signal.SIGTERM, _end)
+    signal.signal(signal.SIGTERM, _exit_on_signal)
     environment = {**os.environ, "STANDIN_INIT": str(os.getpid())}
     try:
         subprocess.Popen(["systemctl", "default"], env=environment)
@@ -41,8 +41,8 @@ def main() -> None:
         end_descendants()
 
 
-def _end(number: int, _: object) -> None:
-    signal.signal(number, signal.SIG_IGN)  # a second one must not interrupt the cleanup
+def _exit_on_signal(number: int, _: object) -> None:
+    signal.signal(number, signal.SIG_IGN)  # a second signal must not interrupt the cleanup
     sys.exit(0)
 
 
@@ -52,7 +52,7 @@ def adopt_orphans() -> None:
 
 
 def die_with_parent(number: int) -> None:
-    """Receive that signal when the thread that started this process ends."""
+    """Ask the kernel for signal ``number`` when the thread that started this process exits."""
     LIBC.prctl(PR_SET_PDEATHSIG, number, 0, 0, 0)
 
 
@@ -72,12 +72,12 @@ def descendants(ancestor: int) -> set[int]:
     for process in Path("/proc").glob("[0-9]*"):
         with contextlib.suppress(OSError):
             parents[int(process.name)] = int((process / "stat").read_text().rpartition(")")[2].split()[1])
-    found: set[int] = set()
+    pids: set[int] = set()
     level = {ancestor}
     while level:
-        level = {pid for pid, parent in parents.items() if parent in level} - found
-        found |= level
-    return found
+        level = {pid for pid, parent in parents.items() if parent in level} - pids
+        pids |= level
+    return pids
 
 
 if __name__ == "__main__":

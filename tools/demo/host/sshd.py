@@ -1,11 +1,11 @@
-"""An SSH server that an ordinary user can run: real protocol, real processes, one login.
+"""An SSH server that an unprivileged user can run. It has one login and starts real processes.
 
-OpenSSH's server needs root and several uids, which a user namespace with one mapped uid cannot provide. What a
-client can notice is as in OpenSSH: a command runs under ``sh -c`` in its own session and survives when the
-connection is lost (only its pipes close); the exit status follows the end of the output; an eleventh session on one
-connection is refused (``MaxSessions 10`` in sshd_config(5)). Missing: terminals, passwords, sftp.
+OpenSSH's server needs root and several uids, which a user namespace with one mapped uid cannot provide. To a client,
+this server behaves like OpenSSH: a command runs under ``sh -c`` in its own session and survives a lost connection
+(only its pipes close); the exit status follows the end of the output; an eleventh session on one connection is
+refused (``MaxSessions 10`` in sshd_config(5)). Terminals, passwords and sftp are not supported.
 
-This file imports nothing of the project, so that it can be copied into a host and run there.
+This file imports nothing from the project, so that it can be copied to a host and run there.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ import asyncssh
 MAX_SESSIONS = 10
 PIECE_BYTES = 256 * 1024
 
-_GONE = (asyncssh.Error, BrokenPipeError, ConnectionError)
+_DISCONNECT_ERRORS = (asyncssh.Error, BrokenPipeError, ConnectionError)
 
 
 async def serve(
@@ -84,47 +84,47 @@ async def _run(process: asyncssh.SSHServerProcess[bytes], environment: dict[str,
     os.close(child_out)
     os.close(child_err)
     assert child.stdin is not None
-    inward = asyncio.create_task(_inward(process.stdin, child.stdin))
-    outward = asyncio.gather(_outward(out, process.stdout), _outward(err, process.stderr))
-    hung_up = asyncio.create_task(process.wait_closed())
-    either: set[asyncio.Future[Any]] = {outward, hung_up}
-    await asyncio.wait(either, return_when=asyncio.FIRST_COMPLETED)
-    for task in (inward, outward):
+    input_task = asyncio.create_task(_copy_input(process.stdin, child.stdin))
+    output_task = asyncio.gather(_copy_output(out, process.stdout), _copy_output(err, process.stderr))
+    closed = asyncio.create_task(process.wait_closed())
+    pending: set[asyncio.Future[Any]] = {output_task, closed}
+    await asyncio.wait(pending, return_when=asyncio.FIRST_COMPLETED)
+    for task in (input_task, output_task):
         task.cancel()
     with suppress(asyncio.CancelledError):
-        await outward
-    # Wait even if nobody listens any more: asyncio kills a child whose transport it forgets.
+        await output_task
+    # Wait even if the client is gone: asyncio kills a child when its transport is garbage-collected.
     code = await child.wait()
-    hung_up.cancel()
-    with suppress(*_GONE):
+    closed.cancel()
+    with suppress(*_DISCONNECT_ERRORS):
         if code < 0:
             process.exit_with_signal(signal.Signals(-code).name.removeprefix("SIG"))
         else:
             process.exit(code)
 
 
-async def _inward(source: asyncssh.SSHReader[bytes], target: asyncio.StreamWriter) -> None:
-    """Copy the client's bytes to the child's standard input, until they end or the client is gone."""
-    with suppress(*_GONE):
+async def _copy_input(source: asyncssh.SSHReader[bytes], target: asyncio.StreamWriter) -> None:
+    """Copy the client's input to the child's stdin, until EOF or until the client disconnects."""
+    with suppress(*_DISCONNECT_ERRORS):
         try:
-            while piece := await source.read(PIECE_BYTES):
-                target.write(piece)
+            while chunk := await source.read(PIECE_BYTES):
+                target.write(chunk)
                 await target.drain()
         finally:
             target.close()
 
 
-async def _outward(descriptor: int, target: asyncssh.SSHWriter[bytes]) -> None:
-    """Copy the child's output to the client. Ends, with the pipe closed, at its end or when cancelled."""
+async def _copy_output(descriptor: int, target: asyncssh.SSHWriter[bytes]) -> None:
+    """Copy the child's output to the client, and close the pipe on EOF or cancellation."""
     loop = asyncio.get_running_loop()
     source = asyncio.StreamReader(limit=PIECE_BYTES)
     transport, _ = await loop.connect_read_pipe(
         lambda: asyncio.StreamReaderProtocol(source), os.fdopen(descriptor, "rb", buffering=0)
     )
-    with suppress(*_GONE):
+    with suppress(*_DISCONNECT_ERRORS):
         try:
-            while piece := await source.read(PIECE_BYTES):
-                target.write(piece)
+            while chunk := await source.read(PIECE_BYTES):
+                target.write(chunk)
                 await target.drain()
         finally:
             transport.close()

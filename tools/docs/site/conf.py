@@ -1,6 +1,6 @@
-"""Sphinx: the pages of this repository as a site with search. `make docs` builds it.
+"""Sphinx configuration: `make docs` builds the repository's pages into a searchable site.
 
-The pages stay plain Markdown, which GitHub shows as it is. So the table of contents is here.
+The pages stay plain Markdown, so that GitHub can render them. The table of contents is therefore defined here.
 """
 
 from __future__ import annotations
@@ -18,8 +18,8 @@ extensions = ["myst_parser"]
 root_doc = "README"
 include_patterns = ["README.md", "CHANGELOG.md", "CONTRIBUTING.md", "docs/**.md", "tests/**README.md"]
 myst_heading_anchors = 3
-suppress_warnings = ["myst.xref_missing"]  # a link to a folder; tests/unit/test_docs.py checks all links
-smartquotes = False  # they turn the two hyphens of an option into a dash
+suppress_warnings = ["myst.xref_missing"]  # links to directories; tests/unit/test_docs.py checks all links
+smartquotes = False  # smart quotes would turn the two hyphens of an option into a dash
 html_theme = "furo"
 html_title = f"orchestrator {__version__}"
 html_copy_source = False
@@ -40,7 +40,7 @@ CONTENTS = {
 def _add_contents(_app: Sphinx, page: str, source: list[str]) -> None:
     if page == root_doc:
         for title, pages in CONTENTS.items():
-            lines = "\n".join(posixpath.normpath(f"docs/{it}") for it in pages.split())
+            lines = "\n".join(posixpath.normpath(f"docs/{name}") for name in pages.split())
             source[0] += f"\n```{{toctree}}\n:caption: {title}\n:hidden:\n:glob:\n\n{lines}\n```\n"
 
 
