@@ -132,14 +132,6 @@ class Connections:
     remotes: dict[str, Remote] = field(default_factory=dict)
     failures: dict[str, Output] = field(default_factory=dict)
 
-    @classmethod
-    def of(cls, logins: Mapping[str, Remote | Output]) -> Connections:
-        """Separate the successful logins from the failed ones."""
-        return cls(
-            {host: login for host, login in logins.items() if not isinstance(login, Output)},
-            {host: login for host, login in logins.items() if isinstance(login, Output)},
-        )
-
     @property
     def hosts(self) -> set[str]:
         """The names of all hosts, with or without a connection."""

@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from pathlib import Path
 from typing import IO, Any, TypeVar
 
-from orchestrator.adapters.stores.text_files import decode_text
+from orchestrator.adapters.text_decoding import decode_text
 from orchestrator.core.text import listed
 from orchestrator.errors import UsageError, program
 

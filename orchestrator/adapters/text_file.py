@@ -1,9 +1,9 @@
 """Read the text files that people write, as their editors and shells save them."""
 
-import codecs
 import os
 from pathlib import Path
 
+from orchestrator.adapters.text_decoding import detect_encoding
 from orchestrator.core.inventory.document import Fault, Mark, faults_error
 from orchestrator.errors import UsageError, program
 
@@ -28,9 +28,8 @@ def read_text(path: Path, what: str = "inventory") -> str:
         raise UsageError(
             f"the {what} {path} exceeds the limit of {LARGEST_FILE_MIB} MiB", program("ls", "-l", str(path))
         )
-    is_utf16 = content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
     try:
-        return content.decode("utf-16" if is_utf16 else "utf-8-sig")
+        return content.decode(detect_encoding(content))
     except UnicodeDecodeError as error:
         before = content[: error.start]
         mark = Mark(before.count(b"\n") + 1, error.start - before.rfind(b"\n"))

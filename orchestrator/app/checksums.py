@@ -9,7 +9,7 @@ import sys
 from collections.abc import Callable
 from pathlib import Path
 
-from orchestrator.adapters.stores.text_files import decode_text
+from orchestrator.adapters.text_decoding import decode_text
 from orchestrator.core.snapshots.checksums import CHECKSUM_ENDING, MOST_CHECKSUM_BYTES, recorded_sums
 from orchestrator.core.text import printable
 from orchestrator.errors import RefusedError, UsageError

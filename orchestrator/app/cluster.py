@@ -53,7 +53,7 @@ class Cluster:
     ssh_port: Callable[[str], int] = lambda _: 0
     carrier: Callable[[Relay, float], Carrier] | None = None
     late: frozenset[str] = frozenset()
-    log_in: Callable[[Sequence[str]], Awaitable[dict[str, Remote | Output]]] | None = None
+    log_in: Callable[[Sequence[str]], Awaitable[Connections]] | None = None
     began_s: float = 0.0
     was_free: bool = False
 
@@ -66,7 +66,7 @@ class Cluster:
         """Log in to those of the hosts that have not been tried yet."""
         tried = self.opened.hosts
         if self.log_in and (untried := [host for host in hosts if host not in tried]):
-            added = Connections.of(await self.log_in(untried))
+            added = await self.log_in(untried)
             self.opened.remotes.update(added.remotes)
             self.opened.failures.update(added.failures)
 
@@ -129,11 +129,13 @@ async def open_cluster(
     with stop_on_signals(stop):
         async with Fleet(inventory, templates, SudoPasswords(inventory).of, patience=_patience()) as fleet:
             reporter.note(f"connecting to {count(len(names), 'host')}")
+            opened = await fleet.open(names)
+            opened.failures.update(unasked)
             yield Cluster(
                 inventory=inventory,
                 distro=distro,
                 scripts=Scripts(templates),
-                opened=Connections.of({**await fleet.open(names), **unasked}),
+                opened=opened,
                 clock=SystemClock(),
                 reporter=reporter,
                 stop=stop,

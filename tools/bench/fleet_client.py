@@ -21,7 +21,6 @@ from orchestrator.adapters.templates import read_templates
 from orchestrator.core.scripts import Scripts
 from orchestrator.distros import DISTROS
 from orchestrator.engine.observe import observe
-from orchestrator.ports import Connections
 
 
 def resident_bytes() -> int:

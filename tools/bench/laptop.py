@@ -14,7 +14,7 @@ from orchestrator.adapters.snapshot_file import open_snapshot
 from orchestrator.adapters.source import FileSource
 from orchestrator.adapters.ssh.fleet import Fleet
 from orchestrator.adapters.templates import read_templates
-from orchestrator.core.model.outcome import Ended, Output
+from orchestrator.core.model.outcome import Ended
 from orchestrator.ports import Remote
 
 RUN, ATTEMPT = "20260101t000000z-0000", "1-000000"
@@ -25,16 +25,16 @@ async def bring(inventory_path: Path, snapshot: Path) -> None:
     inventory = load_inventory(inventory_path)
     async with Fleet(inventory, read_templates(), None) as pool:
         opened = await pool.open([host.name for host in inventory.hosts])
+        assert not opened.failures, opened.failures
 
-        async def push(name: str, remote: Remote | Output) -> None:
-            assert not isinstance(remote, Output), remote
+        async def push(name: str, remote: Remote) -> None:
             settled = await remote.settle(RUN, ATTEMPT, 60)
             assert settled.ok, settled
             path = f"{inventory.host(name).paths.state}/{RUN}/snapshot.db"
             outcome = await remote.push(FileSource(snapshot), path, sha256, ATTEMPT)
             assert outcome.ended is Ended.DONE, outcome
 
-        await asyncio.gather(*(push(name, remote) for name, remote in opened.items()))
+        await asyncio.gather(*(push(name, remote) for name, remote in opened.remotes.items()))
 
 
 if __name__ == "__main__":

@@ -27,7 +27,7 @@ from orchestrator.adapters.templates import read_templates
 from orchestrator.core.inventory.declared import Paths, Policies
 from orchestrator.core.inventory.inventory import Host, Inventory, Role
 from orchestrator.core.model.call import Script
-from orchestrator.core.model.outcome import Ended, Output
+from orchestrator.core.model.outcome import Ended
 from orchestrator.core.model.plan import Push
 from orchestrator.core.scripts import Scripts
 from orchestrator.core.transfer.relay import Packing, Relay, TransferFacts, key_kind, parse_transfer_facts, relay_of
@@ -90,9 +90,9 @@ async def _connect(lab: Lab, hosts: Sequence[str]) -> AsyncIterator[tuple[Fleet,
     """Open new connections to all hosts."""
     async with Fleet(_inventory(lab, hosts), read_templates(), None) as pool:
         opened = await pool.open(hosts)
-        if refused := [output.detail for output in opened.values() if isinstance(output, Output)]:
+        if refused := [output.detail for output in opened.failures.values()]:
             raise LabError("; ".join(refused))
-        yield pool, {name: remote for name, remote in opened.items() if not isinstance(remote, Output)}
+        yield pool, opened.remotes
 
 
 async def _settle(remote: Remote) -> None:

@@ -21,7 +21,7 @@ from typing import Any, cast
 
 from asyncssh.config import ConfigParseError, SSHClientConfig, SSHConfig
 
-from orchestrator.adapters.ssh.text_files import read_lines
+from orchestrator.adapters.text_decoding import read_lines
 
 log = logging.getLogger(__name__)
 

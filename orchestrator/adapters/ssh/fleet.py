@@ -21,9 +21,8 @@ from orchestrator.adapters.ssh.remote import SshRemote
 from orchestrator.adapters.ssh.route import Endpoint, route
 from orchestrator.adapters.ssh.shell import Shell
 from orchestrator.core.inventory.inventory import Host, Inventory, Role
-from orchestrator.core.model.outcome import Output
 from orchestrator.core.timeouts import CONNECT_S
-from orchestrator.ports import Remote
+from orchestrator.ports import Connections
 
 if TYPE_CHECKING:
     from orchestrator.adapters.ssh.carrier import SshCarrier
@@ -81,14 +80,15 @@ class Fleet:
             await asyncio.gather(*(line.close() for endpoint, line in left if endpoint not in ways))
             left = [(endpoint, line) for endpoint, line in left if endpoint in ways]
 
-    async def open(self, hosts: Sequence[str]) -> dict[str, Remote | Output]:
-        """Log in to all hosts at once. A host that fails is an Output that says why. Raises UsageError."""
+    async def open(self, hosts: Sequence[str]) -> Connections:
+        """Log in to all hosts at once. Raises UsageError."""
         await self._resolve(hosts)
         lines = [self._way(name) for name in hosts]
-        opened = await asyncio.gather(
+        errors = await asyncio.gather(
             *(self._open(self._inventory.host(name), line) for name, line in zip(hosts, lines, strict=True))
         )
-        return dict(zip(hosts, opened, strict=True))
+        failures = {name: error.output() for name, error in zip(hosts, errors, strict=True) if error}
+        return Connections({name: self._remotes[name] for name in hosts if name not in failures}, failures)
 
     async def _resolve(self, names: Sequence[str]) -> None:
         """Compute the routes that need an ssh_config concurrently, off the event loop. Raises UsageError."""
@@ -133,7 +133,7 @@ class Fleet:
             self._lines[endpoint] = Line(endpoint, via, self._patience)
         return self._lines[endpoint]
 
-    async def _open(self, host: Host, line: Line) -> Remote | Output:
+    async def _open(self, host: Host, line: Line) -> NoAnswerError | None:
         authenticate = partial(self._passwords.authenticate, host.name) if self._passwords else None
         shell = Shell(line, self._patience, authenticate)
         try:
@@ -144,8 +144,8 @@ class Fleet:
                     shell.keep_ready()
                 self._remotes[host.name] = SshRemote(host, shell, self._texts)
         except NoAnswerError as error:
-            return error.output()
-        return self._remotes[host.name]
+            return error
+        return None
 
     async def _log_in(self, line: Line) -> None:
         """Log in within the limit of concurrent logins. Raises NoAnswerError."""

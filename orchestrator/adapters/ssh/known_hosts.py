@@ -17,7 +17,7 @@ from asyncssh.public_key import get_default_certificate_algs, get_public_key_alg
 
 from orchestrator.adapters.ssh.openssh import default_configs
 from orchestrator.adapters.ssh.route import DEFAULT_PORT, Endpoint
-from orchestrator.adapters.ssh.text_files import read_lines
+from orchestrator.adapters.text_decoding import read_lines
 
 _PLAIN_ALGORITHMS = (
     "ssh-ed25519",

@@ -71,7 +71,7 @@ class SshSite:
         pool = await self._stack.enter_async_context(
             Fleet(inventory(host(self._server, state=self.state)), TEXTS, None, patience=HASTE)
         )
-        remote = (await pool.open(["master-1"]))["master-1"]
+        remote = (await pool.open(["master-1"])).remotes["master-1"]
         assert not isinstance(remote, Output), remote
         return remote
 

@@ -25,7 +25,7 @@ async def hostile_host(sshd: Sshd, directory: Path, functions: str = "") -> Asyn
     texts = {**TEXTS, "host.sh": f"{TEXTS['host.sh']}\n{functions}"}
     hosts, patience = inventory(host(sshd, state=directory / "state")), replace(HASTE, stalled_s=0.5)
     async with asyncio.timeout(120), Fleet(hosts, texts, None, patience=patience) as pool:
-        remote = (await pool.open(["master-1"]))["master-1"]
+        remote = (await pool.open(["master-1"])).remotes["master-1"]
         assert not isinstance(remote, Output), remote
         assert (await remote.settle("run", "1-aaaa", 5)).ok
         yield remote

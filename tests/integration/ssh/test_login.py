@@ -24,9 +24,10 @@ from orchestrator.core.scripts import Scripts
 from orchestrator.distros import DISTROS
 from orchestrator.engine.observe import observe, refuse_silent
 from orchestrator.errors import LoginError, UsageError
-from orchestrator.ports import Connections, Remote
+from orchestrator.ports import Remote
 from tests.integration.ssh.conftest import HASTE, TEXTS, host, inventory, use_every_verb
 from tests.integration.ssh.sshd import CONFIG, Sshd, fingerprint, free_port, login_name, make_key
+from tests.support.logins import log_in_all
 
 ONE_TRY = Patience(connect_timeout_s=1, connect_tries=1, unanswered_s=1)
 ONE_LONG_TRY = Patience(connect_timeout_s=15, connect_tries=1, unanswered_s=1)
@@ -54,7 +55,7 @@ def server(public_directory: Path) -> Iterator[Sshd]:
 async def connect(*hosts: Host, patience: Patience = HASTE) -> AsyncIterator[tuple[Fleet, Remote | Output]]:
     """Open a connection pool. Yield the pool and the result of connecting to the first host."""
     async with Fleet(inventory(*hosts), TEXTS, None, patience=patience) as pool:
-        yield pool, (await pool.open([hosts[0].name]))[hosts[0].name]
+        yield pool, (await log_in_all(pool, [hosts[0].name]))[hosts[0].name]
 
 
 async def connection_failure(*hosts: Host, patience: Patience = HASTE) -> Output:
@@ -266,9 +267,7 @@ async def test_notice_instead_of_shell_is_reported(server: Sshd) -> None:
     master = host(server)
     async with Fleet(inventory(master), TEXTS, None, patience=HASTE) as pool:
         opened = await pool.open([master.name])
-        observation = await observe(
-            inventory(master), Connections.of(opened), DISTROS["kublr"], Scripts(TEXTS), SystemClock()
-        )
+        observation = await observe(inventory(master), opened, DISTROS["kublr"], Scripts(TEXTS), SystemClock())
     with pytest.raises(LoginError, match='no shell for this login: Please login as the user "debian"'):
         refuse_silent(observation.silent)
 
@@ -388,7 +387,7 @@ async def test_connection_is_retried(server: Sshd) -> None:
     server.stop()
     timeouts = Patience(connect_timeout_s=3, connect_tries=30)
     async with Fleet(inventory(host(server)), TEXTS, None, patience=timeouts) as pool:
-        opening = asyncio.create_task(pool.open(["master-1"]))
+        opening = asyncio.create_task(log_in_all(pool, ["master-1"]))
         await asyncio.sleep(0.3)
         server.start()
         assert await echo_hello((await opening)["master-1"]) == "hello\n"
@@ -440,7 +439,7 @@ async def test_action_is_reattached_after_frozen_connection(server: Sshd, tmp_pa
 async def test_failing_host_does_not_block_others(sshd: Sshd) -> None:
     hosts = (host(sshd), host(sshd, name="master-2", port=free_port()))
     async with Fleet(inventory(*hosts), TEXTS, None, patience=ONE_LONG_TRY) as pool:
-        opened_hosts = await pool.open(["master-1", "master-2"])
+        opened_hosts = await log_in_all(pool, ["master-1", "master-2"])
     assert isinstance(opened_hosts["master-2"], Output)
     assert not isinstance(opened_hosts["master-1"], Output)
 
@@ -491,7 +490,7 @@ async def test_bastion_is_opened_once_and_shared(sshd: Sshd, server: Sshd) -> No
     masters = [host(sshd, name=f"master-{n}", jump="bastion-1") for n in (1, 2, 3)]
     async with Fleet(inventory(*masters, bastion(server)), TEXTS, None, patience=HASTE) as pool:
         # Equal routes would share one connection, so three masters behind one sshd need three names.
-        remotes = await pool.open([master.name for master in masters])
+        remotes = await log_in_all(pool, [master.name for master in masters])
         for remote in remotes.values():
             assert await echo_hello(remote) == "hello\n"
     assert login_count(server) == 1
@@ -519,7 +518,7 @@ async def test_bastion_of_ssh_config_is_shared_and_checked(sshd: Sshd, server: S
         for n, user in ((1, login_name()), (2, "no-such-user"))
     ]
     async with Fleet(inventory(*masters), TEXTS, None, patience=HASTE) as pool:
-        remotes = await pool.open(["master-1", "master-2"])
+        remotes = await log_in_all(pool, ["master-1", "master-2"])
         assert await echo_hello(remotes["master-1"]) == "hello\n"
         refused = remotes["master-2"]
         assert isinstance(refused, Output) and refused.failure is Failure.LOGIN

@@ -15,7 +15,7 @@ from tests.integration.ssh.sshd import Sshd
 
 async def connect_and_check(declared: Host, directory: Path) -> None:
     async with Fleet(inventory(declared), TEXTS, None, patience=HASTE) as pool:
-        await use_every_verb((await pool.open([declared.name]))[declared.name], directory)
+        await use_every_verb((await pool.open([declared.name])).remotes[declared.name], directory)
 
 
 async def test_every_operation_works_over_ipv6(public_directory: Path, tmp_path: Path) -> None:

@@ -39,7 +39,7 @@ from orchestrator.core.snapshots.backups import (
 from orchestrator.core.snapshots.locations import IDENTITY, Objects, parse_destination, parse_location, parse_snapshot
 from orchestrator.distros import KUBLR
 from orchestrator.errors import LoginError, OrchestratorError, RefusedError, UnreachableError, UsageError
-from orchestrator.ports import BackupStore, Connections
+from orchestrator.ports import BackupStore
 from tests.integration.ssh.conftest import host, inventory
 from tests.integration.ssh.sshd import Sshd, login_name, make_key
 from tests.integration.ssh.swift import Swift
@@ -200,9 +200,7 @@ async def test_snapshot_on_master_is_read_with_its_metadata(home: Path, sshd: Ss
     (tmp_path / "with facts.json").write_text(facts_text(backup_metadata(CONTENT)))
     async with Fleet(declared, read_templates(), None) as pool:
         opened = await pool.open(["master-1"])
-        cluster = Cluster(
-            declared, KUBLR, Scripts(read_templates()), Connections.of(opened), SystemClock(), QuietReporter()
-        )
+        cluster = Cluster(declared, KUBLR, Scripts(read_templates()), opened, SystemClock(), QuietReporter())
         for name, expected in (("with facts.db", backup_metadata(CONTENT)), ("without.db", None)):
             async with located(parse_location(f"master-1:{tmp_path}/{name}"), QuietReporter(), cluster) as snapshot:
                 assert snapshot.path.read_bytes() == CONTENT
@@ -224,9 +222,7 @@ async def test_newest_backup_in_master_directory_is_chosen(home: Path, sshd: Ssh
     (directory / "notes.db").write_text("no backup")
     async with Fleet(declared, read_templates(), None) as pool:
         opened = await pool.open(["master-1"])
-        cluster = Cluster(
-            declared, KUBLR, Scripts(read_templates()), Connections.of(opened), SystemClock(), QuietReporter()
-        )
+        cluster = Cluster(declared, KUBLR, Scripts(read_templates()), opened, SystemClock(), QuietReporter())
         for wanted in (f"master-1:{directory}/", "latest"):
             assert str(await choose(parse_snapshot(wanted), cluster)) == f"master-1:{directory}/{SECOND}.db"
         backups = await backups_at(parse_location(f"master-1:{directory}"), cluster)

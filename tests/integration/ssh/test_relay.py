@@ -130,9 +130,9 @@ async def site(request: pytest.FixtureRequest, servers: dict[str, Sshd], tmp_pat
     patience = replace(HASTE, **getattr(request, "param", {}))
     async with Fleet(inventory(*hosts), TEXTS, None, patience=patience) as pool:
         site = RelaySite(tmp_path, servers)
-        for name, remote in (await pool.open(NAMES)).items():
-            assert isinstance(remote, SshRemote), remote
-            site.remotes[name] = remote
+        opened = await pool.open(NAMES)
+        assert opened.failures == {}
+        site.remotes.update(opened.remotes)
         await site.settle(FIRST)
         before = {name: site.keys(name) for name in NAMES}
         yield site

@@ -30,7 +30,6 @@ from orchestrator.core.snapshots.locations import IDENTITY, parse_destination
 from orchestrator.distros import KUBLR
 from orchestrator.errors import HaltedError, RefusedError, UsageError
 from orchestrator.etcd.frozen import canonical_json
-from orchestrator.ports import Connections
 from tests.integration.ssh.conftest import host, inventory
 from tests.integration.ssh.sshd import Sshd
 from tests.integration.templates.host import tree
@@ -65,7 +64,7 @@ def declared(sshd: Sshd, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Inv
 async def open_cluster(declared: Inventory) -> AsyncIterator[Cluster]:
     async with Fleet(declared, read_templates(), None) as pool:
         hosts = await pool.open(MASTERS)
-        yield Cluster(declared, KUBLR, Scripts(read_templates()), Connections.of(hosts), SystemClock(), QuietReporter())
+        yield Cluster(declared, KUBLR, Scripts(read_templates()), hosts, SystemClock(), QuietReporter())
 
 
 async def save_archive(declared: Inventory, directory: Path, recipient: str) -> Archived:

@@ -43,4 +43,4 @@ def server(public_directory: Path) -> Iterator[Sshd]:
 async def test_every_operation_works_through_any_login_shell(server: Sshd, shell: str, tmp_path: Path) -> None:
     declared = host(server, user=login_of(shell), state=tmp_path / "state")
     async with Fleet(inventory(declared), TEXTS, None, patience=HASTE) as pool:
-        await use_every_verb((await pool.open(["master-1"]))["master-1"], tmp_path)
+        await use_every_verb((await pool.open(["master-1"])).remotes["master-1"], tmp_path)

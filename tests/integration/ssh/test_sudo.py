@@ -17,6 +17,7 @@ from orchestrator.core.model.outcome import Command, Failure, Output
 from orchestrator.ports import Remote
 from tests.integration.ssh.conftest import HASTE, TEXTS, host, inventory, use_every_verb
 from tests.integration.ssh.sshd import Sshd, add_user, remove_user
+from tests.support.logins import log_in_all
 
 pytestmark = pytest.mark.e2e
 
@@ -59,7 +60,7 @@ async def login(
 
     declared = host(sshd, user=user, sudo=sudo, state=state)
     async with Fleet(inventory(declared), TEXTS, ask if password else None, patience=HASTE) as pool:
-        yield (await pool.open(["master-1"]))["master-1"], asked
+        yield (await log_in_all(pool, ["master-1"]))["master-1"], asked
 
 
 async def whoami(remote: Remote | Output, *, as_root: bool = True) -> str:
@@ -187,7 +188,7 @@ async def test_mistyped_password_does_not_lock_the_account(sshd: Sshd, faillock_
 
     hosts = [host(sshd, name=f"master-{number}", user=FAILLOCK) for number in (1, 2, 3)]
     async with Fleet(inventory(*hosts), TEXTS, ask, patience=HASTE) as pool:
-        outputs = await pool.open([master.name for master in hosts])
+        outputs = await log_in_all(pool, [master.name for master in hosts])
     details = [output.detail for output in outputs.values() if isinstance(output, Output)]
     assert sum("sudo refused the password" in detail for detail in details) == 1
     assert sum("was not sent" in detail for detail in details) == 2

@@ -14,9 +14,10 @@ from orchestrator.core.model.outcome import ANSWER_BYTES_MAX, Command, Failure, 
 from orchestrator.core.model.plan import Plan
 from orchestrator.distros import KUBLR
 from orchestrator.etcd.frozen import canonical_json
-from orchestrator.ports import Connections, Remote, Reporter
+from orchestrator.ports import Remote, Reporter
 from tests.support.builders import RUN, inventory, scripts
 from tests.support.facts_text import facts_text
+from tests.support.logins import connections
 from tests.unit.distros.recordings import recorded
 
 EMPTY = {"members_on_disk": "", "peer_version": "", "peer_members": ""}
@@ -52,7 +53,7 @@ def known(*, made: Plan, changed: dict[str, str] | None) -> Known:
         inventory=inventory().leave_out(["master-2"]),
         distro=KUBLR,
         scripts=scripts(),
-        opened=Connections.of(opened),
+        opened=connections(opened),
         clock=SystemClock(),
         reporter=cast(Reporter, None),
     )

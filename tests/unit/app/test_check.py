@@ -14,9 +14,10 @@ from orchestrator.core.model.finding import Severity
 from orchestrator.core.model.outcome import Command, Failure, Output
 from orchestrator.distros import KUBLR
 from orchestrator.errors import LoginError, OrchestratorError, UnreachableError
-from orchestrator.ports import Connections, Remote, Reporter
+from orchestrator.ports import Remote, Reporter
 from tests.support.builders import inventory, scripts
 from tests.support.facts_text import facts_text
+from tests.support.logins import connections
 from tests.unit.distros.recordings import recorded
 
 
@@ -38,7 +39,7 @@ def checked(failure: Failure, *, all_must_answer: bool) -> Checked:
         "master-2": Output(None, failure=failure, detail="no route"),
         "worker-1": Output(None, failure=Failure.UNREACHABLE, detail="no answer in time"),
     }
-    cluster = Cluster(inventory(2, 1), KUBLR, scripts(), Connections.of(opened), SystemClock(), cast(Reporter, Quiet()))
+    cluster = Cluster(inventory(2, 1), KUBLR, scripts(), connections(opened), SystemClock(), cast(Reporter, Quiet()))
     return asyncio.run(check(cluster, None, frozenset(), all_must_answer=all_must_answer))
 
 

@@ -11,7 +11,6 @@ import pytest
 from orchestrator.adapters.clock import SystemClock
 from orchestrator.app.cluster import Cluster
 from orchestrator.app.past import find_with_plan
-from orchestrator.core.model.outcome import Output
 from orchestrator.distros import KUBLR
 from orchestrator.ports import Connections, Remote, Reporter
 from tests.support.builders import RUN, inventory, plan, scripts
@@ -26,11 +25,11 @@ def test_workers_are_asked_once_their_phase_may_have_begun(step: str, opened: bo
     assert step in {it.name for phase in made.phases for it in phase.steps}
     acts = f"act {step} 1 ended 0"
 
-    async def log_in(names: Sequence[str]) -> dict[str, Remote | Output]:
-        return {name: cast(Remote, Recorded(made, {"acts": acts})) for name in names}
+    async def log_in(names: Sequence[str]) -> Connections:
+        return Connections({name: cast(Remote, Recorded(made, {"acts": acts})) for name in names})
 
     async def work() -> Cluster:
-        masters = Connections.of(await log_in([host.name for host in inventory().masters]))
+        masters = await log_in([host.name for host in inventory().masters])
         cluster = Cluster(inventory(), KUBLR, scripts(), masters, SystemClock(), cast(Reporter, None), log_in=log_in)
         found = await find_with_plan(cluster, RUN)
         assert found and found[0].records.keys() == cluster.opened.hosts

@@ -14,9 +14,10 @@ from orchestrator.app.served import ask_api_servers
 from orchestrator.core.model.outcome import Command, Failure, Output
 from orchestrator.core.proof.api_answers import ApiAnswers
 from orchestrator.distros import KUBLR
-from orchestrator.ports import Connections, Remote
+from orchestrator.ports import Remote
 from tests.support.builders import inventory, plan, scripts
 from tests.support.facts_text import facts_text
+from tests.support.logins import connections
 
 SILENT = Output(None, failure=Failure.UNREACHABLE, detail="no route")
 
@@ -74,7 +75,7 @@ class Fakes:
             inventory=inventory(),
             distro=KUBLR,
             scripts=scripts(),
-            opened=Connections.of(opened),
+            opened=connections(opened),
             clock=cast(SystemClock, self.clock),
             reporter=QuietReporter(),
         )

@@ -25,6 +25,7 @@ from orchestrator.errors import OrchestratorError, UnreachableError
 from orchestrator.ports import Connections, Remote
 from tests.support import builders
 from tests.support.facts_text import facts_text
+from tests.support.logins import connections
 from tests.unit.distros.recordings import recorded
 
 
@@ -44,9 +45,7 @@ def cluster() -> Cluster:
         "master-2": cast(Remote, Master(fails=True)),
         "master-3": Output(None, failure=Failure.LOGIN, detail="login refused"),
     }
-    return Cluster(
-        builders.inventory(), KUBLR, builders.scripts(), Connections.of(opened), SystemClock(), QuietReporter()
-    )
+    return Cluster(builders.inventory(), KUBLR, builders.scripts(), connections(opened), SystemClock(), QuietReporter())
 
 
 async def test_salvage_goes_on_with_the_others(tmp_path: Path) -> None:

@@ -22,6 +22,7 @@ from orchestrator.core.inventory.inventory import Host, Inventory, Role
 from orchestrator.core.model.outcome import Output
 from orchestrator.core.scripts import FUNCTIONS
 from tests.sim.clock import play
+from tests.support.logins import log_in_all
 
 TEXTS = dict.fromkeys((*FUNCTIONS, "relay.sh", "act.sh"), "")
 KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIIgRyK1IoXcMnbsGYJzVbDqD8kCo9cTcBV+dTSPLMWPh"
@@ -107,7 +108,7 @@ NAMES = [f"worker-{number}" for number in range(200)]
 async def test_logins_are_bounded_and_all_hosts_are_opened(monkeypatch: pytest.MonkeyPatch) -> None:
     network = network_of(monkeypatch, Network())
     async with Fleet(inventory(NAMES), TEXTS, None) as fleet:
-        opened = await fleet.open(NAMES)
+        opened = await log_in_all(fleet, NAMES)
     assert list(opened) == NAMES and not any(isinstance(remote, Output) for remote in opened.values())
     assert network.most == ssh.MOST_LOGINS
 
@@ -123,7 +124,7 @@ def test_silent_hosts_do_not_delay_others(monkeypatch: pytest.MonkeyPatch) -> No
 
     async def story() -> dict[str, object]:
         async with Fleet(inventory(NAMES), TEXTS, None, patience=ONE_TRY) as fleet:
-            return dict(await fleet.open(NAMES))
+            return dict(await log_in_all(fleet, NAMES))
 
     opened = play(story())
     assert {name for name, remote in opened.items() if isinstance(remote, Output)} == silent
@@ -139,7 +140,7 @@ def test_fifty_silent_hosts_are_closed_in_time_of_one(monkeypatch: pytest.Monkey
     async def story() -> tuple[dict[str, object], float]:
         loop = asyncio.get_running_loop()
         async with Fleet(inventory(names, sudo=sudo), TEXTS, None) as fleet:
-            opened = await fleet.open(names)
+            opened = await log_in_all(fleet, names)
             began = loop.time()
         return dict(opened), loop.time() - began
 
