@@ -11,11 +11,9 @@ from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import Any
 
-import typer.main
-
 from orchestrator import __version__, errors
 from orchestrator.adapters.templates import read_templates
-from orchestrator.cli.main import app
+from orchestrator.cli.main import load_all_commands
 from orchestrator.cli.schema import schemas
 from orchestrator.core.model.finding import OVERRIDABLE
 from orchestrator.core.scripts import RELEASED, Scripts
@@ -29,7 +27,7 @@ _WRITTEN_BY_USERS = ("inventory", "fleet-file")
 def surface() -> set[str]:
     """Return one line for each thing that a user's script can depend on."""
     source = "\n".join(path.read_text() for path in Path(errors.__file__).parent.rglob("*.py"))
-    lines = set(command_lines(typer.main.get_command(app), "orchestrator"))
+    lines = set(command_lines(load_all_commands(), "orchestrator"))
     lines |= {f"exit {error.exit_code}" for error in _subclasses(errors.OrchestratorError)}
     lines |= {f"env {name}" for name in re.findall(r"\bORCHESTRATOR_[A-Z0-9_]*[A-Z0-9]", source)}
     checks = (ROOT / "docs/reference/checks.md").read_text()  # a test keeps the page complete

@@ -10,7 +10,7 @@ import typer
 from orchestrator.cli import options
 from orchestrator.cli.complete import HERE, one_of
 from orchestrator.cli.exit import print_json, run_command
-from orchestrator.cli.groups import Unabridged
+from orchestrator.cli.groups import CommandGroup
 from orchestrator.cli.schedule import schedule, status
 from orchestrator.cli.session import opened
 from orchestrator.errors import UnprovenError, UsageError, ours, program
@@ -18,12 +18,12 @@ from orchestrator.errors import UnprovenError, UsageError, ours, program
 if TYPE_CHECKING:
     from orchestrator.app.backups import Backup
 
-backup_app = typer.Typer(cls=Unabridged, rich_markup_mode=None)
-backup_app.command("schedule")(schedule)
-backup_app.command("status")(status)
+commands = typer.Typer(name="backup", cls=CommandGroup)
+commands.command("schedule")(schedule)
+commands.command("status")(status)
 
 
-@backup_app.callback(invoke_without_command=True)
+@commands.callback(invoke_without_command=True)
 def backup(
     context: typer.Context,
     inventory: options.Inventory,
@@ -107,7 +107,7 @@ def _end(made: Backup, *, as_json: bool) -> None:
         raise UnprovenError(f"{made.secrets.path} lacks {', '.join(made.secrets.failed)}", ours("check"))
 
 
-@backup_app.command("list")
+@commands.command("list")
 def list_backups(
     place: Annotated[str, typer.Argument(metavar=options.PLACE, help="FOLDER, sftp://..., s3://... or MASTER:FOLDER.")],
     inventory: options.FileInventory = None,

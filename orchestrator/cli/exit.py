@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import gc
 import json
 import os
 import signal
@@ -21,18 +20,8 @@ if TYPE_CHECKING:
     from orchestrator.core.model.plan import Plan
 
 
-_USUAL = gc.get_threshold()
-
-
-def load_fast() -> None:
-    """Search for garbage rarely until a command begins to work: what modules create while they load is none, and the
-    search would take a tenth of a short command."""
-    gc.set_threshold(50_000)
-
-
 def run_alone(work: Callable[[], None]) -> None:
     """Like `run_command`, for a command that asks no host."""
-    gc.set_threshold(*_USUAL)
     try:
         with _like_ctrl_c():
             work()
@@ -74,7 +63,6 @@ def run_command(work: Callable[[], Coroutine[Any, Any, None]], inventory: Path |
     """Run one command, and turn an error into two lines and an exit code."""
     import asyncio
 
-    gc.set_threshold(*_USUAL)
     try:
         asyncio.run(work())
     except OrchestratorError as error:
@@ -183,7 +171,11 @@ def _log_failure(message: str, *values: object) -> str:
 
 
 def leave(code: int | str) -> NoReturn:
-    """Exit with this code, even if the terminal is gone and buffered output cannot be written."""
+    """Exit with this code, even if the terminal is gone and buffered output cannot be written.
+
+    Python replaces the exit code with 120 if its final flush fails. Redirecting the stream to the null device is the
+    remedy that the documentation of the `signal` module gives.
+    """
     for stream in (sys.stdout, sys.stderr):
         try:
             stream.flush()

@@ -17,9 +17,11 @@ if TYPE_CHECKING:
 
     from orchestrator.core.report.fleet import ClusterResult, FleetAction
 
+commands = typer.Typer()
 ACTIONS = ("check", "backup", "verify", "rehearse", "status")
 
 
+@commands.command()
 def fleet(
     action: Annotated[
         str,

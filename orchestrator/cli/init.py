@@ -17,7 +17,10 @@ from orchestrator.errors import UsageError, ours
 if TYPE_CHECKING:
     from orchestrator.app.init import Found
 
+commands = typer.Typer()
 
+
+@commands.command()
 def init(
     master: Annotated[
         str | None, typer.Argument(metavar="[USER@]HOST[:PORT]", help="Any master that answers.", show_default=False)

@@ -11,22 +11,22 @@ from orchestrator.cli import options
 from orchestrator.cli.complete import one_of
 from orchestrator.cli.exit import print_json, run_alone, warn
 from orchestrator.cli.session import read_alone
-from orchestrator.cli.snapshot import File, snapshot_app
 from orchestrator.errors import RefusedError, UsageError, program
 
 if TYPE_CHECKING:
     from orchestrator.app.objects import Found
     from orchestrator.etcd.store import Stored
 
+commands = typer.Typer()
 Namespace = Annotated[str, typer.Option("-n", "--namespace", metavar="NAME", help="Only objects of this namespace.")]
 Name = Annotated[str, typer.Argument(metavar="NAME", help="Only the object with this name.")]
 Everywhere = Annotated[bool, typer.Option("-A", "--all-namespaces", help="All namespaces; the default without -n.")]
 FORMS = ("yaml", "json", "raw")
 
 
-@snapshot_app.command("ls")
+@commands.command("ls")
 def ls(
-    file: File,
+    file: options.SnapshotFile,
     resource: Annotated[
         str, typer.Argument(metavar="KIND", help="For example pods; default: the number of each.")
     ] = "",
@@ -66,9 +66,9 @@ def ls(
     run_alone(work)
 
 
-@snapshot_app.command("get")
+@commands.command("get")
 def get(
-    file: File,
+    file: options.SnapshotFile,
     what: Annotated[str, typer.Argument(metavar="WHAT", help="KIND or KIND/NAME; default: all of -n.")] = "",
     name: Name = "",
     namespace: Namespace = "",
@@ -166,10 +166,10 @@ def _print_found(found: list[Found], form: str) -> None:
         raise RefusedError(one_per_line(f"cannot read {count(len(faults), 'object')}", few(faults)))
 
 
-@snapshot_app.command("diff")
+@commands.command("diff")
 def diff(
-    old: File,
-    new: File,
+    old: options.SnapshotFile,
+    new: options.SnapshotFile,
     values: Annotated[bool, typer.Option("--values", help="Show also which fields have changed, and how.")] = False,
     show_secrets: Annotated[bool, typer.Option("--show-secrets", help="Show the values of Secrets.")] = False,
     encryption_config: options.EncryptionConfig = None,

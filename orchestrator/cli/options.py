@@ -110,6 +110,7 @@ FileInventory = Annotated[
         help="Inventory, for a file on a master.",
     ),
 ]
+SnapshotFile = Annotated[str, typer.Argument(metavar=FILE, help="FILE, sftp://..., s3://... or, with -i, MASTER:PATH.")]
 Snapshot = Annotated[str, typer.Option("--snapshot", metavar=PLACE, help="FILE, DIR/, HOST:PATH, URL or latest.")]
 SnapshotOption = Annotated[
     str | None, typer.Option("--snapshot", metavar=PLACE, help="FILE, DIR/, HOST:PATH, URL or latest.")

@@ -11,7 +11,10 @@ from orchestrator.cli.confirm import confirm_plan
 from orchestrator.cli.exit import print_ended, print_json, run_command
 from orchestrator.cli.session import opened
 
+commands = typer.Typer()
 
+
+@commands.command()
 def put_back(
     inventory: options.Inventory,
     archive: Annotated[str, typer.Option("--from", metavar=options.PLACE, help="Archive of `backup --with-secrets`.")],

@@ -26,6 +26,7 @@ if TYPE_CHECKING:
     from orchestrator.core.objects.recovery import Recovery
     from orchestrator.ports import ApiServer, Reporter
 
+commands = typer.Typer()
 _OVERRIDES = ("being-deleted", "other-cluster", "unhashed")
 
 
@@ -57,6 +58,7 @@ Output = Annotated[
 ]
 
 
+@commands.command()
 def recover(
     inventory: options.Inventory,
     snapshot: options.Snapshot,

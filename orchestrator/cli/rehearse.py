@@ -14,7 +14,6 @@ from orchestrator.cli import options
 from orchestrator.cli.complete import HERE
 from orchestrator.cli.exit import print_json, run_alone, run_command
 from orchestrator.cli.session import opened, read_alone, with_snapshot
-from orchestrator.cli.snapshot import File
 from orchestrator.errors import RefusedError
 
 if TYPE_CHECKING:
@@ -23,9 +22,12 @@ if TYPE_CHECKING:
 
     Show = Callable[[str, Rehearsal], None]
 
+commands = typer.Typer()
 
+
+@commands.command()
 def rehearse(
-    file: File,
+    file: options.SnapshotFile,
     on: Annotated[
         str | None, typer.Option("--on", metavar="HOST", help="Rehearse on this host, with its own etcd.")
     ] = None,

@@ -5,6 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Any
 
+import typer
+from typer.core import TyperGroup
+
 
 def repeated_option(command: Any, words: Sequence[str]) -> str:
     """Return the first single-valued option that has two different values; empty if there is none."""
@@ -14,7 +17,7 @@ def repeated_option(command: Any, words: Sequence[str]) -> str:
     for word in rest:
         if word == "--":
             break
-        if subcommand := getattr(command, "commands", {}).get(word):
+        if isinstance(command, TyperGroup) and (subcommand := command.get_command(typer.Context(command), word)):
             return repeated_option(subcommand, list(rest))
         for name, value in _split(word):
             option = options.get(name)

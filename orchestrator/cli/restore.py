@@ -18,7 +18,10 @@ from orchestrator.errors import NextStep, UsageError, ours, program
 if TYPE_CHECKING:
     from orchestrator.core.model.plan import Plan
 
+commands = typer.Typer()
 
+
+@commands.command()
 def check(
     inventory: options.Inventory,
     place: options.SnapshotArgument = None,
@@ -79,6 +82,7 @@ def check(
     run_command(work, inventory)
 
 
+@commands.command()
 def plan(
     inventory: options.Inventory,
     place: options.SnapshotArgument = None,
@@ -140,6 +144,7 @@ def plan(
     run_command(work, inventory)
 
 
+@commands.command()
 def restore(
     inventory: options.Inventory,
     place: options.SnapshotArgument = None,
@@ -188,6 +193,7 @@ def restore(
     run_command(work, inventory)
 
 
+@commands.command()
 def apply(
     planfile: Annotated[Path, typer.Argument(help="Plan saved by `plan -o`.")],
     inventory: options.MaybeInventory = None,

@@ -12,7 +12,10 @@ from orchestrator.cli.exit import print_dry_run, print_ended, run_command
 from orchestrator.cli.session import opened, with_any_snapshot
 from orchestrator.errors import ours
 
+commands = typer.Typer()
 
+
+@commands.command()
 def resume(
     inventory: options.Inventory,
     run: options.Run = None,
@@ -53,6 +56,7 @@ def resume(
     run_command(work, inventory)
 
 
+@commands.command()
 def restart_workers(
     inventory: options.Inventory,
     restart: Annotated[
@@ -97,6 +101,7 @@ def restart_workers(
     run_command(work, inventory)
 
 
+@commands.command()
 def join(
     host: Annotated[
         str, typer.Argument(help="Master whose member is new, or has failed.", autocompletion=complete.masters)
@@ -133,3 +138,10 @@ def join(
             print_dry_run(made, ours("join", host), inventory, as_json, verbose)
 
     run_command(work, inventory)
+
+
+commands.command(
+    "reinit",
+    help="Replace one failed etcd member. This is another name of `join`.\n\n"
+    "Example: orchestrator reinit master-2 -i cluster.yml",
+)(join)

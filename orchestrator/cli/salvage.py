@@ -12,7 +12,10 @@ from orchestrator.cli.exit import print_json, run_command
 from orchestrator.cli.session import opened
 from orchestrator.errors import UsageError, ours
 
+commands = typer.Typer()
 
+
+@commands.command()
 def salvage(
     inventory: options.Inventory,
     to: Annotated[Path, typer.Option("--to", metavar="FILE", help="File to create; its name ends in .db.")],

@@ -11,12 +11,15 @@ import typer
 from orchestrator.cli.exit import run_command
 from orchestrator.errors import UsageError, program
 
+commands = typer.Typer()
+
 
 def names() -> list[str]:
     """The names of all schemas, for the shell's completion."""
     return sorted(schemas())
 
 
+@commands.command()
 def schema(
     name: Annotated[str, typer.Argument(help="inventory, saved-plan, or a document's kind.", autocompletion=names)],
 ) -> None:

@@ -7,25 +7,24 @@ from typing import Annotated
 
 import typer
 
-from orchestrator.cli import options
+from orchestrator.cli import objects, options
 from orchestrator.cli.exit import print_json, run_alone
-from orchestrator.cli.groups import Unabridged
+from orchestrator.cli.groups import CommandGroup
 from orchestrator.cli.session import read_alone
 from orchestrator.errors import RefusedError
 
-snapshot_app = typer.Typer(
-    cls=Unabridged,
+commands = typer.Typer(
+    name="snapshot",
+    cls=CommandGroup,
     help="Verify a snapshot file, or look into it. Changes nothing.",
     no_args_is_help=True,
-    rich_markup_mode=None,
 )
 DEFAULT_TOKEN = "etcd-cluster"  # noqa: S105 - etcd's own default, and no secret
-File = Annotated[str, typer.Argument(metavar=options.FILE, help="FILE, sftp://..., s3://... or, with -i, MASTER:PATH.")]
 
 
-@snapshot_app.command("verify")
+@commands.command("verify")
 def verify(
-    file: File,
+    file: options.SnapshotFile,
     inventory: options.FileInventory = None,
     identity: options.Identity = None,
     as_json: options.Json = False,
@@ -57,9 +56,9 @@ def verify(
     run_alone(work)
 
 
-@snapshot_app.command("inspect")
+@commands.command("inspect")
 def inspect(
-    file: File,
+    file: options.SnapshotFile,
     inventory: options.FileInventory = None,
     identity: options.Identity = None,
     initial_cluster: Annotated[
@@ -94,6 +93,7 @@ def inspect(
     run_alone(work)
 
 
-snapshot_app.command(
+commands.command(
     "status", help="Another name of `inspect`, as in etcdutl.\n\nExample: orchestrator snapshot status backup.db"
 )(inspect)
+commands.add_typer(objects.commands)

@@ -17,11 +17,13 @@ if TYPE_CHECKING:
     from orchestrator.app.cluster import Cluster
     from orchestrator.core.report.outlook import Outlook
 
+commands = typer.Typer()
 LAST_RUNS = 5
 """The number of runs that `status` lists if none is open."""
 WATCH_EVERY_S = 5.0
 
 
+@commands.command()
 def status(
     inventory: options.Inventory,
     run: options.Run = None,
@@ -94,6 +96,7 @@ async def _show(
     return found
 
 
+@commands.command()
 def runs(
     inventory: options.Inventory,
     host_timeout: options.HostTimeout = "",
@@ -135,6 +138,7 @@ async def _show_runs(cluster: Cluster, inventory: Path, most: int | None, *, as_
         print_lines(stdout(), ("", f"How the cluster is: {ours('check').line(str(inventory))}"))
 
 
+@commands.command()
 def report(
     inventory: options.Inventory,
     run: Annotated[

@@ -17,7 +17,7 @@ from orchestrator.errors import NextStep, ours
 if TYPE_CHECKING:
     from orchestrator.app.undo import Kind, Undoing
 
-
+commands = typer.Typer()
 COMMANDS: dict[Kind, str] = {
     "abort": "Undo a restore before its point of no return. Start what was stopped again, on the old data.",
     "rollback": "Undo a restore after its point of no return. Stop all masters, put the old data back, start them.",
@@ -89,3 +89,7 @@ def _same_undo(found: Undoing, run: str | None, without: Sequence[str]) -> NextS
     flags += [word for name in without for word in ("--without", name)]
     named = () if found.others and not run else (found.plan.undoes,)  # a finish of a named run deletes less
     return ours(found.kind, *named, *flags)
+
+
+for _kind, _summary in COMMANDS.items():
+    commands.command(_kind, help=f"{_summary}\n\nExample: orchestrator {_kind} -i cluster.yml")(command_of(_kind))

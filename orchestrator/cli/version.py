@@ -5,7 +5,19 @@ from __future__ import annotations
 import platform
 from importlib.metadata import PackageNotFoundError, version
 
+import typer
+
+commands = typer.Typer()
 PACKAGES = ("asyncssh", "cryptography", "pydantic", "rich", "typer", "obstore")
+
+
+@commands.command("version")
+def show_version() -> None:
+    """Show the versions for a bug report.
+
+    Example: orchestrator version
+    """
+    print(versions())
 
 
 def versions() -> str:

@@ -7,11 +7,10 @@ import textwrap
 from typing import Any
 
 from typer.core import TyperOption
-from typer.main import get_command
 
 from orchestrator.cli import main as cli
 
-PROGRAM = get_command(cli.app)
+PROGRAM = cli.load_all_commands()
 
 HEAD = """\
 # Commands
@@ -40,7 +39,7 @@ the hosts with `sudo: password`; if no host has that setting, for all.
 def all_commands() -> dict[str, Any]:
     """Return every command by its full name, such as `plan` or `snapshot verify`."""
     commands: dict[str, Any] = {}
-    for name, command in PROGRAM.commands.items():  # type: ignore[attr-defined]
+    for name, command in PROGRAM.commands.items():
         subcommands = getattr(command, "commands", None)
         if not subcommands or command.invoke_without_command:
             commands[name] = command

@@ -8,7 +8,7 @@ from pathlib import Path
 import asyncssh  # noqa: F401  # its import runs ldconfig, and no unit test may start a process
 import pytest
 
-from orchestrator.cli.main import _without_guess, expanded, main
+from orchestrator.cli.main import expanded, main
 
 INVENTORY = """\
 format: 1
@@ -55,19 +55,23 @@ def test_wrong_word_is_refused_before_any_login(
 
 
 @pytest.mark.parametrize(
-    ("message", "shown"),
+    ("typed", "shown"),
     [
-        ("No such option: --limit-rate (Possible options: --strategy)", "No such option: --limit-rate"),
-        (
-            "No such option: --summry (Possible options: --summary)",
-            "No such option: --summry (Possible options: --summary)",
-        ),
-        ("No such command 'finsh'. Did you mean 'finish'?", "No such command 'finsh'."),
-        ("Missing option '--snapshot'.", "Missing option '--snapshot'."),
+        ("plan --limit-rate", "No such option: --limit-rate"),
+        ("plan --summry", "No such option: --summry (Possible options: --summary)"),
+        ("finsh", "No such command 'finsh'."),
+        ("backup schedul", "No such command 'schedul'."),
+        ("snapshot verfy", "No such command 'verfy'. Did you mean `orchestrator snapshot verify`?"),
+        ("recover", "Missing option '--snapshot'."),
     ],
 )
-def test_far_guess_is_not_shown(message: str, shown: str) -> None:
-    assert _without_guess(message) == shown
+def test_only_close_and_harmless_suggestions_are_shown(
+    typed: str, shown: str, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    monkeypatch.setattr(sys, "argv", ["orchestrator", *typed.split()])
+    with pytest.raises(SystemExit, match="64"):
+        main()
+    assert f"error: {shown}\n" in capsys.readouterr().err
 
 
 def test_home_after_an_equals_sign() -> None:

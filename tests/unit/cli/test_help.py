@@ -10,12 +10,13 @@ import pytest
 import typer
 from typer.testing import CliRunner
 
-from orchestrator.cli.main import app, typed_command, with_only
+from orchestrator.cli.groups import MODULES
+from orchestrator.cli.main import app, load_all_commands
 
 
 def help_pages() -> Iterator[tuple[str, str]]:
     """The command line that asks for it, and the help of every command and group of commands."""
-    todo: list[tuple[tuple[str, ...], Any]] = [((), typer.main.get_command(app))]
+    todo: list[tuple[tuple[str, ...], Any]] = [((), load_all_commands())]
     while todo:
         words, command = todo.pop()
         result = CliRunner().invoke(app, (*words, "--help"), prog_name="orchestrator", terminal_width=80)
@@ -62,37 +63,29 @@ def test_every_command_has_a_page() -> None:
     assert {"--help", "backup schedule --help", "snapshot verify --help", "restart-workers --help"} <= set(PAGES)
 
 
-def test_command_starts_without_the_others() -> None:
-    """Typer reads the options of all commands that it knows, at each start."""
-    for name in typer.main.get_command(app).commands:  # type: ignore[attr-defined]
-        assert list(typer.main.get_command(with_only([name])).commands) == [name]  # type: ignore[attr-defined]
+@pytest.mark.parametrize("module", MODULES)
+def test_command_loads_only_the_commands_of_its_module(module: str) -> None:
+    root: Any = typer.main.get_command(app)
+    assert root.commands == {}
+    root.get_command(typer.Context(root), MODULES[module][0])
+    assert set(root.commands) == set(MODULES[module])
 
 
-def test_program_without_a_command_knows_all_names_and_no_options() -> None:
-    every = typer.main.get_command(app).commands  # type: ignore[attr-defined]
-    for asked in ([], ["unknown"], ["--version"]):
-        listed = typer.main.get_command(with_only(asked)).commands  # type: ignore[attr-defined]
-        assert {name: it.help for name, it in listed.items()} == {name: it.help for name, it in every.items()}
-        assert not any(option.name != "help" for it in listed.values() for option in it.params)
-
-
-@pytest.mark.parametrize("words", [["plan", "-i", "x"], ["--", "plan"], ["--", "--", "plan"]])
-def test_typed_command_is_found(words: list[str], monkeypatch: pytest.MonkeyPatch) -> None:
-    """A command that is not found here would be one without options, which does nothing."""
-    monkeypatch.setattr("sys.argv", ["orchestrator", *words])
-    assert typed_command() == ["plan"]
+@pytest.mark.parametrize("words", [["plan"], ["--", "plan"]])
+def test_typed_command_is_found(words: list[str]) -> None:
+    assert "--runbook" in CliRunner().invoke(app, [*words, "--help"]).stdout
 
 
 @pytest.mark.parametrize(
-    ("line", "loaded"),
+    ("line", "offered"),
     [
-        ("orchestrator ", []),
-        ("orchestrator pl", []),
-        ("orchestrator backup ", ["backup"]),
-        ("orchestrator plan --over", ["plan"]),
+        ("orchestrator ", "restore"),
+        ("orchestrator pl", "plan"),
+        ("orchestrator backup ", "schedule"),
+        ("orchestrator snapshot ", "diff"),
+        ("orchestrator plan --over", "--override"),
     ],
 )
-def test_completion_loads_one_command(line: str, loaded: list[str], monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setenv("_ORCHESTRATOR_COMPLETE", "complete_bash")
-    monkeypatch.setenv("COMP_WORDS", line)
-    assert typed_command() == loaded
+def test_completion_offers_commands_and_options(line: str, offered: str) -> None:
+    variables = {"_ORCHESTRATOR_COMPLETE": "complete_bash", "COMP_WORDS": line, "COMP_CWORD": str(line.count(" "))}
+    assert offered in CliRunner().invoke(app, prog_name="orchestrator", env=variables).stdout.split()

@@ -5,14 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
-from typer.main import get_command
-
-from orchestrator.cli.main import app
+from orchestrator.cli.main import load_all_commands
 
 
 def commands(command: Any = None, path: tuple[str, ...] = ()) -> Iterator[tuple[list[str], Any]]:
     """The words that name each command that does something, with the command."""
-    command = command or get_command(app)
+    command = command or load_all_commands()
     below = getattr(command, "commands", {})
     if path and (not below or command.invoke_without_command):
         yield list(path), command
