@@ -24,6 +24,17 @@ MOST_BYTES = 1 << 20
 """The longest answer about a cluster: its hosts' findings."""
 
 
+class EventlessClient(distributed.Client):  # type: ignore[misc]  # Dask is untyped here
+    """A client that subscribes to no events.
+
+    Dask subscribes every client to the topics `print` and `warn`, and has no setting against it. Their handlers let
+    another machine write to this terminal, and unpickle what that machine sends.
+    """
+
+    def subscribe_topic(self, topic: str, handler: object) -> None:
+        """Ignore the subscription."""
+
+
 class DaskWorkers:
     """Implements ``ports.Workplace``. ``module`` is the program that does a task on a worker's machine. A task whose
     worker is lost begins again on another one."""
@@ -35,10 +46,9 @@ class DaskWorkers:
 
     async def __aenter__(self) -> DaskWorkers:
         """Raises UsageError without certificates, UnreachableError if the scheduler does not answer."""
-        of_dask.loads = load_bytes
-        distributed.Client._default_event_handlers = {}  # workers could print on this terminal
+        restrict_unpickling()
         security = _security(self._address)
-        self._client = distributed.Client(
+        self._client = EventlessClient(
             self._address, asynchronous=True, security=security, serializers=["msgpack"], set_as_default=False
         )
         try:
@@ -116,6 +126,16 @@ def _do_here(module: str, task: str) -> str:
         raise RuntimeError(f"{module} ended with exit code {process.wait()}")
     _idle.append(process)
     return answer
+
+
+def restrict_unpickling() -> None:
+    """Replace Dask's unpickler in this process, so that no other machine can run code here.
+
+    No documented setting does this. The client's `deserializers` cover the results of tasks, but Dask always unpickles
+    frames marked `__Pickled__`, exceptions, and the type of a result.
+    """
+    of_dask.loads = load_bytes
+    distributed.client.loads = load_bytes  # that module imports the function by name
 
 
 class _Bytes(pickle.Unpickler):
