@@ -13,8 +13,8 @@ from typing import Any
 
 from orchestrator import __version__, errors
 from orchestrator.adapters.templates import read_templates
+from orchestrator.app.schemas import schemas
 from orchestrator.cli.main import load_all_commands
-from orchestrator.cli.schema import schemas
 from orchestrator.core.model.finding import OVERRIDABLE
 from orchestrator.core.scripts import RELEASED, Scripts
 from orchestrator.core.snapshots.schedule_status import prometheus

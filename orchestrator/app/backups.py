@@ -21,7 +21,7 @@ from orchestrator.core.snapshots.backups import BackupFacts, describe_backup, me
 from orchestrator.core.snapshots.consistency import Content, SameContent, common_of, compare
 from orchestrator.core.snapshots.host_files import Archived
 from orchestrator.engine.observe import Seen
-from orchestrator.errors import OrchestratorError, RefusedError, ours
+from orchestrator.errors import OrchestratorError, RefusedError, UnprovenError, ours
 from orchestrator.etcd import keyspace
 from orchestrator.etcd.snapshot import SnapshotFacts
 from orchestrator.ports import BackupStore
@@ -42,6 +42,14 @@ class Backup:
     removed: tuple[str, ...]
     compared: SameContent | None = None
     secrets: Archived | None = None
+
+    def require_proven(self) -> None:
+        """Raise UnprovenError if the masters' snapshots are not known to agree, or if the archive lacks a master."""
+        if self.compared and not self.compared.is_proven:
+            text = f"the masters' backups differ, or could not be compared: {self.compared.words}"
+            raise UnprovenError(text, ours("check"))
+        if self.secrets and self.secrets.failed:
+            raise UnprovenError(f"{self.secrets.path} lacks {', '.join(self.secrets.failed)}", ours("check"))
 
 
 @dataclass(frozen=True, slots=True)

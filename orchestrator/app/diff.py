@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 
-from orchestrator.adapters.at_rest import Keys
+from orchestrator.adapters.at_rest import UNREADABLE, Keys
 from orchestrator.app.objects import Found, Json, read
 from orchestrator.core.cost.comparison import Comparison
 from orchestrator.core.model.cost import ResourceCost
@@ -16,6 +16,20 @@ from orchestrator.etcd.live import value_of
 from orchestrator.etcd.objects import ENCRYPTED, ObjectError
 from orchestrator.etcd.registry import ObjectKey, read_key
 from orchestrator.etcd.store import Store, Stored, checksum
+
+
+def diff_stores(
+    before: Store, after: Store, keys: Keys, fetch_keys: Callable[[], Keys] | None, *, values: bool, show_secrets: bool
+) -> tuple[tuple[ResourceCost, ...], tuple[ChangedObject, ...]]:
+    """Return the objects that differ and, with ``values``, their changed fields.
+
+    If ``keys`` cannot decrypt a changed object, compare again with the keys from ``fetch_keys``.
+    """
+    rows = compare(before, after, keys)
+    changed = tuple(compare_values(before, after, rows if values else (), keys, show_secrets=show_secrets))
+    if fetch_keys and any(change.fault.startswith(UNREADABLE) for change in changed):
+        return diff_stores(before, after, fetch_keys(), None, values=values, show_secrets=show_secrets)
+    return rows, changed
 
 
 def compare(before: Store, after: Store, keys: Keys) -> tuple[ResourceCost, ...]:

@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
+from contextlib import AbstractAsyncContextManager
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from orchestrator.adapters.at_rest import Keys, parse_keys
+from orchestrator.adapters.at_rest import NO_KEYS, Keys, parse_keys
 from orchestrator.core.model.call import Script
-from orchestrator.core.snapshots.locations import OnHost
+from orchestrator.core.snapshots.locations import OnHost, parse_location
 from orchestrator.core.timeouts import ANSWER_S
-from orchestrator.errors import UsageError
+from orchestrator.errors import OrchestratorError, UsageError
 
 if TYPE_CHECKING:
     from orchestrator.app.cluster import Cluster
@@ -53,3 +54,36 @@ async def keys_of_masters(cluster: Cluster) -> Keys:
         return Keys(keys, "the masters' configuration")
     why = "; ".join(faults) or "no master's API server has a key"
     return Keys(source=f"{why}; pass the configuration with --encryption-config")
+
+
+async def keys_through(cluster: Cluster, config: str | None) -> Keys:
+    """Return the keys in the named file, on the laptop or on a host, or else the masters' keys. Raises UsageError."""
+    if not config:
+        return await keys_of_masters(cluster)
+    location = parse_location(config)
+    return await keys_on_host(cluster, location) if isinstance(location, OnHost) else keys_in_file(config)
+
+
+def read_keys(config: str | None, opening: AbstractAsyncContextManager[Cluster]) -> Keys:
+    """Return the keys in the named file, connecting only if the file is on a host. Raises OrchestratorError."""
+    if not config:
+        return NO_KEYS
+    return _fetch(opening, config) if isinstance(parse_location(config), OnHost) else keys_in_file(config)
+
+
+def masters_keys(opening: AbstractAsyncContextManager[Cluster]) -> Keys:
+    """Return the masters' keys, or the reason why there are none, so that unencrypted objects can still be shown."""
+    try:
+        return _fetch(opening, None)
+    except OrchestratorError as error:
+        return Keys(source=f"cannot get the masters' keys: {error.message}; pass them with --encryption-config")
+
+
+def _fetch(opening: AbstractAsyncContextManager[Cluster], config: str | None) -> Keys:
+    import asyncio  # commands on a local file start faster without it
+
+    async def fetch() -> Keys:
+        async with opening as cluster:
+            return await keys_through(cluster, config)
+
+    return asyncio.run(fetch())

@@ -2,13 +2,18 @@
 
 from __future__ import annotations
 
+from orchestrator.adapters.journal import read_journal
 from orchestrator.app.cluster import Cluster
+from orchestrator.app.down import down_in_run
 from orchestrator.app.history import RunState, ask_hosts, find_run, open_run, past_runs, state_of
+from orchestrator.app.identity import run_folder
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.model.step_name import PhaseName
+from orchestrator.core.report.outlook import Outlook, outlook
 from orchestrator.core.runs import past
 from orchestrator.core.runs.late import next_phase
 from orchestrator.core.runs.past import RunHistory, Seen
+from orchestrator.core.runs.timeline import Event, all_attempts, outage
 from orchestrator.errors import HaltedError
 
 
@@ -26,6 +31,14 @@ async def find_with_plan(cluster: Cluster, run: str | None) -> tuple[RunState, P
         await cluster.open_workers()
         state = await find_run(cluster, state.run)
     return state, plan
+
+
+async def assess_run(cluster: Cluster, state: RunState, plan: Plan) -> tuple[Outlook, tuple[Event, ...]]:
+    """Return where a run stands, and the events that this laptop's journal has for the run."""
+    events = tuple(read_journal(run_folder(plan.inventory.cluster, state.run)))
+    downtime = outage(plan, all_attempts(events, state.events))
+    down = await down_in_run(cluster, state, plan)
+    return outlook(plan, state.records, state.claims, state.undone_by, downtime, cluster.clock.time(), down), events
 
 
 async def look_back(cluster: Cluster, most: int | None = None) -> RunHistory:

@@ -12,9 +12,10 @@ from urllib.parse import quote
 
 from orchestrator.adapters.snapshot_file import open_snapshot
 from orchestrator.adapters.stores.spool import Spool
-from orchestrator.adapters.throwaway_api import ApiProgram, ThrowawayApi
+from orchestrator.adapters.throwaway_api import ApiProgram, ThrowawayApi, find_api_server
 from orchestrator.adapters.throwaway_etcd import Programs, ThrowawayEtcd, find_programs
 from orchestrator.app.located import Located, reading
+from orchestrator.app.rehearsal_programs import RehearsalPrograms
 from orchestrator.app.snapshot_locations import private_spool
 from orchestrator.core.snapshots.api_rehearsal import (
     API_SERVER,
@@ -39,6 +40,13 @@ from orchestrator.ports import Reporter
 T = TypeVar("T")
 
 _POLL_S = 0.05
+
+
+def rehearse_with(source: Located, programs: RehearsalPrograms, keys: Path | None, reporter: Reporter) -> Rehearsal:
+    """Rehearse on this laptop with the binaries that the operator chose. ``keys`` is an encryption configuration."""
+    with programs.unpacked(reporter) as unpacked:
+        api = find_api_server(unpacked.api_server, keys, is_needed=unpacked.needs_api)
+        return rehearse(source, unpacked.etcd, reporter, api)
 
 
 def rehearse(source: Located, etcd: Path | None, reporter: Reporter, api: ApiProgram | None = None) -> Rehearsal:

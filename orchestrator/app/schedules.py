@@ -17,7 +17,7 @@ from orchestrator.core.plans.steps import look
 from orchestrator.core.snapshots.schedule_status import MasterSchedule, read_schedule
 from orchestrator.core.snapshots.schedules import Terms, diff, paths_of, started_unit, wanted
 from orchestrator.core.text import one_per_line, printable
-from orchestrator.errors import RefusedError, UnreachableError, UsageError, again
+from orchestrator.errors import OrchestratorError, RefusedError, UnreachableError, UsageError, again
 from orchestrator.formats import FormatError
 
 
@@ -97,3 +97,15 @@ async def _refuse_unready(cluster: Cluster, names: list[str], terms: Terms) -> N
         if answer.failure or answer.exit_code != 0:
             why = answer.text.strip() or answer.detail or str(answer.failure or f"exit {answer.exit_code}")
             raise RefusedError(f"{name} cannot take these backups: {printable(why)}")
+
+
+def write_metrics(path: Path, text: str) -> None:
+    """Replace the file atomically, so that a collector never reads half of it. Raises OrchestratorError."""
+    part = path.with_name(f".{path.name}.part")
+    try:
+        part.unlink(missing_ok=True)  # it may be somebody's link to a file of ours
+        with part.open("x", encoding="utf-8") as file:
+            file.write(text)
+        part.replace(path)
+    except OSError as error:
+        raise OrchestratorError(f"cannot write {path}: {error.strerror}") from error

@@ -2,18 +2,17 @@
 
 from __future__ import annotations
 
-from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
 import typer
 
 from orchestrator.cli import options
-from orchestrator.cli.complete import HERE, one_of
+from orchestrator.cli.complete import one_of
 from orchestrator.cli.exit import print_json, run_command
 from orchestrator.cli.groups import CommandGroup
 from orchestrator.cli.schedule import schedule, status
 from orchestrator.cli.session import opened
-from orchestrator.errors import UnprovenError, UsageError, ours, program
+from orchestrator.errors import UsageError, program
 
 if TYPE_CHECKING:
     from orchestrator.app.backups import Backup
@@ -100,11 +99,7 @@ def _end(made: Backup, *, as_json: bool) -> None:
         from orchestrator.adapters.screen.run_tables import print_backup
 
         print_backup(stdout(), *told)
-    if made.compared and not made.compared.is_proven:
-        text = f"the masters' backups differ, or could not be compared: {made.compared.words}"
-        raise UnprovenError(text, ours("check"))
-    if made.secrets and made.secrets.failed:
-        raise UnprovenError(f"{made.secrets.path} lacks {', '.join(made.secrets.failed)}", ours("check"))
+    made.require_proven()
 
 
 @commands.command("list")
@@ -129,7 +124,7 @@ def list_backups(
     async def work() -> None:
         where = parse_location(place)
         if isinstance(where, OnHost):
-            async with opened(inventory or Path(HERE), quiet=quiet) as cluster:
+            async with opened(inventory, quiet=quiet) as cluster:
                 found = await backups_at(where, cluster)
         else:
             found = await backups_at(where, None)

@@ -10,7 +10,7 @@ import typer
 from orchestrator.cli import options
 from orchestrator.cli.complete import one_of
 from orchestrator.cli.exit import print_json, run_alone, warn
-from orchestrator.cli.session import read_alone
+from orchestrator.cli.session import opened, read_alone
 from orchestrator.errors import RefusedError, UsageError, program
 
 if TYPE_CHECKING:
@@ -90,7 +90,7 @@ def get(
     Example: orchestrator snapshot get backup.db -n shop --for-apply
     """
     from orchestrator.app import objects
-    from orchestrator.cli.keys import masters_keys, read_keys
+    from orchestrator.app.encryption_keys import masters_keys, read_keys
     from orchestrator.etcd.objects import encryption_of
 
     def work() -> None:
@@ -99,7 +99,7 @@ def get(
         if not what and (everywhere or not namespace):
             following = program("orchestrator", "snapshot", "ls", file)
             raise UsageError("name an object, a kind, or a namespace with -n", following)
-        keys = read_keys(encryption_config, inventory)
+        keys = read_keys(encryption_config, opened(inventory, quiet=True))
         with read_alone(file, inventory, quiet=quiet) as (source, reporter):
             store = objects.open_store(source.path, reporter)
             (wanted,) = objects.queries(store, _joined(what, name), ["" if everywhere else namespace], keys)
@@ -114,7 +114,7 @@ def get(
         if for_apply and not show_secrets:
             stored = _without_secrets(stored)
         if inventory and not encryption_config and any(encryption_of(it.value) for it in stored):
-            keys = masters_keys(inventory)
+            keys = masters_keys(opened(inventory, quiet=True))
         found = objects.read(stored, keys, secrets=show_secrets)
         _print_found(list(objects.applicable(found, is_named=bool(wanted.name)) if for_apply else found), out)
 
@@ -182,29 +182,34 @@ def diff(
 
     Example: orchestrator snapshot diff monday.db tuesday.db
     """
-    from orchestrator.adapters.at_rest import UNREADABLE
+    from orchestrator.adapters.at_rest import Keys
     from orchestrator.adapters.screen.pieces import print_indented
     from orchestrator.adapters.screen.reporters import stdout
     from orchestrator.app import objects
-    from orchestrator.app.diff import compare, compare_values
-    from orchestrator.cli.keys import masters_keys, read_keys
+    from orchestrator.app.diff import diff_stores
+    from orchestrator.app.encryption_keys import masters_keys, read_keys
     from orchestrator.core.report.objects import change_lines, changes_json
 
     def work() -> None:
-        keys = read_keys(encryption_config, inventory)
+        keys = read_keys(encryption_config, opened(inventory, quiet=True))
         with (
             read_alone(old, inventory, quiet=quiet) as (one, _),
             read_alone(new, inventory, quiet=quiet) as (other, reporter),
         ):
-            before, after = objects.open_store(one.path, reporter), objects.open_store(other.path, reporter)
-            rows = compare(before, after, keys)
-            inside = rows if values else ()
-            changed = tuple(compare_values(before, after, inside, keys, show_secrets=show_secrets))
-            if inventory and not encryption_config and any(it.fault.startswith(UNREADABLE) for it in changed):
+
+            def fetch_keys() -> Keys:
                 with reporter.aside():
-                    keys = masters_keys(inventory)
-                rows = compare(before, after, keys)
-                changed = tuple(compare_values(before, after, rows, keys, show_secrets=show_secrets))
+                    return masters_keys(opened(inventory, quiet=True))
+
+            before, after = objects.open_store(one.path, reporter), objects.open_store(other.path, reporter)
+            rows, changed = diff_stores(
+                before,
+                after,
+                keys,
+                fetch_keys if inventory and not encryption_config else None,
+                values=values,
+                show_secrets=show_secrets,
+            )
         if as_json:
             print_json(changes_json(rows, changed))
         else:

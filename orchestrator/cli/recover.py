@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 from contextlib import contextmanager
-from dataclasses import dataclass, replace
-from functools import partial
+from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
@@ -14,17 +13,15 @@ from orchestrator.cli import options
 from orchestrator.cli.complete import one_of
 from orchestrator.cli.confirm import confirm_name, refuse_other_name
 from orchestrator.cli.exit import fail, print_json, run_alone, run_command, warn
-from orchestrator.cli.session import opened, read_alone, with_snapshot
+from orchestrator.cli.session import opened, read_alone
 from orchestrator.errors import NextStep, UsageError, program
 
 if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable, Iterator, Sequence
+    from collections.abc import Iterator, Sequence
 
-    from orchestrator.adapters.at_rest import Keys
-    from orchestrator.app.located import Located
+    from orchestrator.app.recovery.recover import RecoverySession
     from orchestrator.app.recovery.source import Wanted
     from orchestrator.core.objects.recovery import Recovery
-    from orchestrator.ports import ApiServer, Reporter
 
 commands = typer.Typer()
 _OVERRIDES = ("being-deleted", "other-cluster", "unhashed")
@@ -97,8 +94,8 @@ def recover(
 
     Example: orchestrator recover -i cluster.yml --snapshot backup.db -n shop
     """
+    from orchestrator.app.recovery.recover import RecoverySession, session_on_master
     from orchestrator.app.recovery.source import Wanted
-    from orchestrator.cli.keys import keys_through, read_keys
 
     namespaces = tuple(dict.fromkeys(name for names in namespace or () for name in names.split(",") if name))
     words = _with_kinds([word for word in what or () if word])
@@ -115,24 +112,21 @@ def recover(
     asked = _Asked(wanted, tuple(same), confirm, dry_run, as_json, bool(out), show_secrets)
 
     async def through_master() -> None:
-        from orchestrator.app.recovery.api_servers import find_api
-
+        opening = opened(inventory, quiet=quiet, confirm=confirm)
         with _continues_alone():
-            async with with_snapshot(snapshot, opened(inventory, quiet=quiet, confirm=confirm)) as (cluster, source):
-                named = await keys_through(cluster, encryption_config) if encryption_config else None
-                keys = partial(_given, named) if named else partial(keys_through, cluster, None)
-                api = await find_api(cluster)
-                await _recover(api, cluster.inventory.cluster, source, keys, cluster.reporter, asked)
+            async with session_on_master(snapshot, opening, encryption_config) as session:
+                await _recover(session, asked)
 
     def through_kubectl(file: Path) -> None:
         import asyncio
 
         from orchestrator.adapters.kubectl import Kubectl
+        from orchestrator.app.encryption_keys import read_keys
 
-        keys = partial(_given, read_keys(encryption_config, inventory))
+        keys = read_keys(encryption_config, opened(inventory, quiet=True))
         with read_alone(snapshot, inventory, quiet=quiet) as (source, reporter), Kubectl(file) as api:
             refuse_other_name(api.cluster, confirm)
-            asyncio.run(_recover(api, api.cluster, source, keys, reporter, asked))
+            asyncio.run(_recover(RecoverySession(api, api.cluster, source, keys, reporter), asked))
 
     if kubeconfig:
         run_alone(lambda: through_kubectl(kubeconfig))
@@ -174,56 +168,60 @@ def _with_kinds(words: Sequence[str]) -> tuple[str, ...]:
     return tuple(words)
 
 
-async def _given(keys: Keys) -> Keys:
-    return keys
-
-
-async def _recover(
-    api: ApiServer, name: str, file: Located, keys: Callable[[], Awaitable[Keys]], reporter: Reporter, asked: _Asked
-) -> None:
-    """Plan, confirm, write, report."""
-    from orchestrator.adapters.clock import SystemClock
+async def _recover(session: RecoverySession, asked: _Asked) -> None:
+    """Run the recovery with a prompt for the cluster's name, and print the plan or the result."""
     from orchestrator.adapters.screen.pieces import print_pairs
     from orchestrator.adapters.screen.reporters import stderr, stdout
-    from orchestrator.app.objects import open_intact_store
-    from orchestrator.app.recovery.live import Live
-    from orchestrator.app.recovery.planning import plan_recovery
-    from orchestrator.app.recovery.source import Source
-    from orchestrator.app.recovery.writing import carry_out, recovery_error
-    from orchestrator.core.objects.recovery import WRITTEN, Outcome
-    from orchestrator.core.report.recovery import following_words, recovery_json, recovery_lines, result_lines
+    from orchestrator.app.recovery.recover import export_error
+    from orchestrator.app.recovery.writing import recovery_error
+    from orchestrator.core.objects.recovery import Outcome
+    from orchestrator.core.report.recovery import recovery_json, recovery_lines, result_lines
 
-    store = open_intact_store(file.path, reporter, allow_unhashed="unhashed" in asked.wanted.overrides)
-    live = Live(api, SystemClock(), reporter)
-    made = await plan_recovery(live, Source(store, keys), asked.wanted)
-    following = {what: _recover_also(words, asked) for what, words in following_words(made)}
-    hints = [line for what, step in following.items() for line in (("then", f"recover {what}:"), ("", step.line("")))]
-    lines, outcome = (*recovery_lines(file.address, name, made), *hints), None
+    address, name = session.snapshot.address, session.cluster_name
+
+    def plan_lines(recovery: Recovery) -> tuple[tuple[str, str], ...]:
+        return (*recovery_lines(address, name, recovery), *_hint_lines(recovery, asked))
+
+    async def confirm(recovery: Recovery) -> None:
+        with session.reporter.aside():
+            print_pairs(stderr(), plan_lines(recovery))
+            await confirm_name(name, asked.confirm)
+
+    recovery, outcome = await session.recover(asked.wanted, None if asked.dry_run or asked.as_yaml else confirm)
     if asked.as_yaml:
-        with reporter.aside():
-            print_pairs(stderr(), lines)
-            _print_manifests(made, secrets=asked.show_secrets)
-        others = tuple(it for it in made.items if it.fate not in WRITTEN)  # no exit code may say that it has written
-        if error := recovery_error(replace(made, items=others, missing={}), Outcome({}), None):
+        with session.reporter.aside():
+            print_pairs(stderr(), plan_lines(recovery))
+            _print_manifests(recovery, secrets=asked.show_secrets)
+        if error := export_error(recovery):
             raise error
         return
-    if made.written and not asked.dry_run:
-        with reporter.aside():
-            print_pairs(stderr(), lines)
-            await confirm_name(name, asked.confirm)
-        outcome = await carry_out(live, made)
-        lines = (*result_lines(made, outcome), *(() if made.missing else hints))
     if asked.as_json:
-        print_json(recovery_json(file.address, name, made, outcome))
+        print_json(recovery_json(address, name, recovery, outcome))
+    elif outcome is None:
+        print_pairs(stdout(), plan_lines(recovery))
     else:
-        print_pairs(stdout(), lines)
-    for_missing = next(iter(following.values())) if made.missing else None
-    if not asked.dry_run and (error := recovery_error(made, outcome or Outcome({}), for_missing)):
+        hints = () if recovery.missing else _hint_lines(recovery, asked)
+        print_pairs(stdout(), (*result_lines(recovery, outcome), *hints))
+    for_missing = next(iter(_follow_ups(recovery, asked).values())) if recovery.missing else None
+    if not asked.dry_run and (error := recovery_error(recovery, outcome or Outcome({}), for_missing)):
         raise error
 
 
-def _recover_also(what: Sequence[str], asked: _Asked) -> NextStep:
-    return program("orchestrator", "recover", *what, *asked.same_options)
+def _follow_ups(recovery: Recovery, asked: _Asked) -> dict[str, NextStep]:
+    """Return the commands that recover related objects, by a description of those objects."""
+    from orchestrator.core.report.recovery import following_words
+
+    return {
+        subject: program("orchestrator", "recover", *what, *asked.same_options)
+        for subject, what in following_words(recovery)
+    }
+
+
+def _hint_lines(recovery: Recovery, asked: _Asked) -> list[tuple[str, str]]:
+    commands_by_subject = _follow_ups(recovery, asked).items()
+    return [
+        row for subject, step in commands_by_subject for row in (("then", f"recover {subject}:"), ("", step.line("")))
+    ]
 
 
 def _print_manifests(made: Recovery, *, secrets: bool) -> None:

@@ -13,7 +13,7 @@ import typer
 from orchestrator.cli import options
 from orchestrator.cli.complete import HERE
 from orchestrator.cli.exit import print_json, run_alone, run_command
-from orchestrator.cli.session import opened, read_alone, with_snapshot
+from orchestrator.cli.session import opened, read_alone
 from orchestrator.errors import RefusedError
 
 if TYPE_CHECKING:
@@ -69,8 +69,7 @@ def rehearse(
 
 
 def _here(file: str, inventory: Path | None, chosen: RehearsalPrograms, show: Show, *, quiet: bool) -> None:
-    from orchestrator.adapters.throwaway_api import find_api_server
-    from orchestrator.app.rehearsal import rehearse as rehearse_file
+    from orchestrator.app.rehearsal import rehearse_with
 
     with ExitStack() as files:
         keys = None
@@ -78,9 +77,7 @@ def _here(file: str, inventory: Path | None, chosen: RehearsalPrograms, show: Sh
             configuration, _ = files.enter_context(read_alone(chosen.encryption, inventory, quiet=True))
             keys = configuration.path
         source, reporter = files.enter_context(read_alone(file, inventory, quiet=quiet))
-        chosen = files.enter_context(chosen.unpacked(reporter))
-        api = find_api_server(chosen.api_server, keys, is_needed=chosen.needs_api)
-        found = rehearse_file(source, chosen.etcd, reporter, api)
+        found = rehearse_with(source, chosen, keys, reporter)
     show(source.address, found)
 
 
@@ -91,6 +88,7 @@ async def _on_host(
 
     from orchestrator.adapters.inventory_file import load_inventory
     from orchestrator.app.host_rehearsal import rehearse_on
+    from orchestrator.app.snapshot_access import with_snapshot
     from orchestrator.engine.stop import interruption
 
     chosen.refuse_unfit(host)

@@ -12,7 +12,7 @@ import typer
 from orchestrator.cli import options
 from orchestrator.cli.confirm import confirm_destroyed, confirm_plan
 from orchestrator.cli.exit import fail, print_dry_run, print_ended, print_json, run_command
-from orchestrator.cli.session import opened, with_any_snapshot, with_snapshot
+from orchestrator.cli.session import opened
 from orchestrator.errors import NextStep, UsageError, ours, program
 
 if TYPE_CHECKING:
@@ -45,26 +45,15 @@ def check(
     from orchestrator.adapters.screen.check_tables import print_findings
     from orchestrator.adapters.screen.pieces import print_next, print_text
     from orchestrator.adapters.screen.reporters import stdout
-    from orchestrator.app import checking
+    from orchestrator.app.diagnosis import diagnose_cluster
+    from orchestrator.app.snapshot_access import with_any_snapshot
 
     async def work() -> None:
-        overrides = frozenset(override or ())
         opening = opened(inventory, quiet=quiet, without=without, gone=gone)
         async with with_any_snapshot(options.one_snapshot(snapshot, place), opening) as (cluster, found):
-            facts, kept_facts, nodes, flags = None, b"", None, []
-            if found:
-                from orchestrator.app.cost import read_snapshot
-                from orchestrator.app.planning import check_options
-
-                read = read_snapshot(cluster, found.path, overrides)
-                facts, kept_facts, nodes = read.facts, found.facts, read.nodes
-                flags = check_options(cluster.inventory, found.address, sorted(overrides), take_over)
-                flags += ["--identity", str(identity)] if identity else []
-            method = checking.method_of(checking.known_strategy(cluster, ""), None, take_over)
-            checked = await checking.check(
-                cluster, facts, overrides, method, kept_facts=kept_facts, nodes=nodes, all_must_answer=False
+            checked, diagnosis = await diagnose_cluster(
+                cluster, found, frozenset(override or ()), take_over, identity, compare_data=compare_data
             )
-            checked, diagnosis = await checking.diagnosed(cluster, checked, flags, compare_data=compare_data)
             hosts = (*checked.seen.views, *checked.seen.silent)
             following = diagnosis.command.line(str(inventory), sys.argv[1:])
             with cluster.reporter.aside():
@@ -114,6 +103,7 @@ def plan(
     Example: orchestrator plan -i cluster.yml --snapshot backup.db -o restore.plan
     """
     from orchestrator.app import planning, saved_plan
+    from orchestrator.app.snapshot_access import with_snapshot
 
     async def work() -> None:
         opening = opened(inventory, quiet=quiet, without=without, gone=gone)
@@ -172,6 +162,7 @@ def restore(
     Example: orchestrator restore -i cluster.yml --snapshot backup.db
     """
     from orchestrator.app import planning, running
+    from orchestrator.app.snapshot_access import with_snapshot
 
     async def work() -> None:
         opening = opened(inventory, quiet=quiet, without=without, gone=gone, confirm=confirm)

@@ -128,7 +128,7 @@ def status(
         found = schedule_status.statuses(schedules_found.values())
         if prometheus:
             is_up = {host.name: host.name in schedules_found for host in cluster.inventory.masters}
-            _write(prometheus, schedule_status.prometheus(name, found, is_up))
+            schedules.write_metrics(prometheus, schedule_status.prometheus(name, found, is_up))
         if nagios:
             after = [seconds_of(text) for text in (warn_after, critical_after)]
             told = schedule_status.nagios(found, silent, warn_after_s=after[0], critical_after_s=after[1])
@@ -152,15 +152,3 @@ def _refuse_odd(folder: str) -> None:
         host_path(folder)
     except ValueError as error:
         raise UsageError(f"--folder: {error}") from error
-
-
-def _write(path: Path, text: str) -> None:
-    """By a rename: a collector must not see half of it. Raises OrchestratorError."""
-    part = path.with_name(f".{path.name}.part")
-    try:
-        part.unlink(missing_ok=True)  # it may be somebody's link to a file of ours
-        with part.open("x", encoding="utf-8") as file:
-            file.write(text)
-        part.replace(path)
-    except OSError as error:
-        raise OrchestratorError(f"cannot write {path}: {error.strerror}") from error

@@ -64,14 +64,9 @@ async def _show(
     before: Outlook | None = None,
 ) -> Outlook | None:
     """Print the state of the run, or the last runs if none is open. With ``before``, only what is new."""
-    from orchestrator.adapters.journal import read_journal
     from orchestrator.adapters.screen.reporters import stdout
     from orchestrator.adapters.screen.run_tables import print_status
     from orchestrator.app import past
-    from orchestrator.app.down import down_in_run
-    from orchestrator.app.identity import run_folder
-    from orchestrator.core.report.outlook import outlook
-    from orchestrator.core.runs.timeline import all_attempts, outage
 
     known = await past.find_with_plan(cluster, run)
     if known is None:
@@ -79,10 +74,7 @@ async def _show(
         return None
     state, made = known
     silent = tuple(sorted(cluster.opened.failures))
-    events = tuple(read_journal(run_folder(made.inventory.cluster, state.run)))
-    lasts = outage(made, all_attempts(events, state.events))
-    down = await down_in_run(cluster, state, made)
-    found = outlook(made, state.records, state.claims, state.undone_by, lasts, cluster.clock.time(), down)
+    found, events = await past.assess_run(cluster, state, made)
     if as_json:
         from orchestrator.core.report.json_output import status_json
 

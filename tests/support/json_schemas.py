@@ -6,7 +6,7 @@ from typing import Any
 
 import jsonschema
 
-from orchestrator.cli.schema import schemas
+from orchestrator.app.schemas import schemas
 
 
 def fits(name: str, document: Any) -> None:

@@ -114,7 +114,7 @@ def test_a_wrong_name_is_refused_before_any_login(typed: str, said: str, tmp_pat
     inventory = tmp_path / "cluster.yml"
     inventory.write_text(
         "format: 1\ncluster: prod-1\ndistribution: systemd\ndefaults: {config: none}\n"
-        "masters: {hosts: {m1: {address: 192.0.2.1}}}\n"
+        "masters: {hosts: {m1: {address: 127.0.0.1, port: 1}}}\n"
     )
     (tmp_path / "x.db").touch()
     argv = [*PROGRAM, *typed.format(inventory=inventory).split()]

@@ -32,10 +32,10 @@ def fleet(tmp_path_factory: pytest.TempPathFactory) -> Path:
 @pytest.mark.parametrize(
     ("words", "said"),
     [
-        (("tcp://10.0.0.5:8786",), "is not encrypted"),
-        (("tls://10.0.0.5",), "has no port"),
-        (("tls://10.0.0.5:8786",), "no certificate for tls://10.0.0.5:8786: set DASK_DISTRIBUTED__COMM__TLS__CA_FILE"),
-        (("tls://10.0.0.5:8786", "--identity", "key"), "--identity stays on this machine"),
+        (("tcp://127.0.0.1:1",), "is not encrypted"),
+        (("tls://127.0.0.1",), "has no port"),
+        (("tls://127.0.0.1:1",), "no certificate for tls://127.0.0.1:1: set DASK_DISTRIBUTED__COMM__TLS__CA_FILE"),
+        (("tls://127.0.0.1:1", "--identity", "key"), "--identity stays on this machine"),
     ],
 )
 def test_scheduler_needs_tls(words: tuple[str, ...], said: str, fleet: Path, tmp_path: Path) -> None:

@@ -12,7 +12,7 @@ import pytest
 from pydantic import BaseModel
 
 from orchestrator import cli
-from orchestrator.cli.schema import schemas
+from orchestrator.app.schemas import schemas
 from orchestrator.core.hosts.view import Claim
 from orchestrator.core.inventory.draft import Draft, DraftHost
 from orchestrator.core.inventory.login import Login
