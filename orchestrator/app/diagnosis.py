@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from orchestrator.app import checking
 from orchestrator.app.cluster import Cluster
-from orchestrator.app.located import Located
 from orchestrator.core.checks.diagnosis import Diagnosis
+
+if TYPE_CHECKING:
+    from orchestrator.app.located import Located
 
 
 async def diagnose_cluster(

@@ -49,19 +49,6 @@ async def with_snapshot(
             yield cluster, source
 
 
-@asynccontextmanager
-async def with_any_snapshot(
-    snapshot: str | None, opening: AbstractAsyncContextManager[Cluster]
-) -> AsyncIterator[tuple[Cluster, Located | None]]:
-    """Connect to the cluster, and yield it with the snapshot, or with None if no snapshot is named."""
-    if snapshot:
-        async with with_snapshot(snapshot, opening) as (cluster, source):
-            yield cluster, source
-    else:
-        async with opening as cluster:
-            yield cluster, None
-
-
 @contextmanager
 def standalone_snapshot(
     snapshot: str, opening: AbstractAsyncContextManager[Cluster], new_reporter: ReporterFactory

@@ -12,7 +12,7 @@ import typer
 from orchestrator.cli import options
 from orchestrator.cli.confirm import confirm_destroyed, confirm_plan
 from orchestrator.cli.exit import fail, print_dry_run, print_ended, print_json, run_command
-from orchestrator.cli.session import opened
+from orchestrator.cli.session import opened, with_any_snapshot
 from orchestrator.errors import NextStep, UsageError, ours, program
 
 if TYPE_CHECKING:
@@ -46,7 +46,6 @@ def check(
     from orchestrator.adapters.screen.pieces import print_next, print_text
     from orchestrator.adapters.screen.reporters import stdout
     from orchestrator.app.diagnosis import diagnose_cluster
-    from orchestrator.app.snapshot_access import with_any_snapshot
 
     async def work() -> None:
         opening = opened(inventory, quiet=quiet, without=without, gone=gone)

@@ -9,7 +9,7 @@ import typer
 from orchestrator.cli import complete, options
 from orchestrator.cli.confirm import confirm_destroyed, confirm_plan
 from orchestrator.cli.exit import print_dry_run, print_ended, run_command
-from orchestrator.cli.session import opened
+from orchestrator.cli.session import opened, with_any_snapshot
 from orchestrator.errors import ours
 
 commands = typer.Typer()
@@ -37,7 +37,6 @@ def resume(
     Example: orchestrator resume -i cluster.yml
     """
     from orchestrator.app import running
-    from orchestrator.app.snapshot_access import with_any_snapshot
 
     async def work() -> None:
         opening = opened(inventory, quiet=quiet, without=without, confirm=confirm, late=late)

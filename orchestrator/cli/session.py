@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Collection
-from contextlib import AbstractContextManager, asynccontextmanager
+from contextlib import AbstractAsyncContextManager, AbstractContextManager, asynccontextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -56,6 +56,21 @@ async def opened(
 
                     await add_what_is_down(cluster, error)
                 raise
+
+
+@asynccontextmanager
+async def with_any_snapshot(
+    snapshot: str | None, opening: AbstractAsyncContextManager[Cluster]
+) -> AsyncIterator[tuple[Cluster, Located | None]]:
+    """Connect to the cluster, and yield it with the snapshot, or with None if no snapshot is named."""
+    if snapshot:  # without a snapshot, `check` starts faster by not importing the readers
+        from orchestrator.app.snapshot_access import with_snapshot
+
+        async with with_snapshot(snapshot, opening) as (cluster, source):
+            yield cluster, source
+    else:
+        async with opening as cluster:
+            yield cluster, None
 
 
 def read_alone(
