@@ -72,6 +72,7 @@ e2e: e2e-prepare
 lint: $(VENV_READY)
 	.venv/bin/ruff check .
 	.venv/bin/ruff format --check .
+	.venv/bin/lint-imports --no-logo --no-cache
 
 types: $(VENV_READY)
 	.venv/bin/mypy

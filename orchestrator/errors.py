@@ -40,17 +40,17 @@ class NextStep:
         return shlex.join(("orchestrator", *program.split(), "-i", inventory, *words)) if inventory else ""
 
 
-def program(name: str, *words: str) -> NextStep:
+def suggest_external(name: str, *words: str) -> NextStep:
     """Any program with its arguments."""
     return NextStep((name, *words), "program")
 
 
-def ours(command: str, *words: str) -> NextStep:
+def suggest_command(command: str, *words: str) -> NextStep:
     """A command of this program about the same inventory, for example `backup status`."""
     return NextStep((command, *words), "ours")
 
 
-def again(*options: str) -> NextStep:
+def suggest_retry(*options: str) -> NextStep:
     """The command that was typed, with these options added."""
     return NextStep(options, "again")
 

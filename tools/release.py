@@ -15,9 +15,9 @@ from orchestrator import __version__, errors
 from orchestrator.adapters.templates import read_templates
 from orchestrator.app.schemas import schemas
 from orchestrator.cli.main import load_all_commands
+from orchestrator.core.backups.schedule_status import prometheus
 from orchestrator.core.model.finding import OVERRIDABLE
 from orchestrator.core.scripts import RELEASED, Scripts
-from orchestrator.core.snapshots.schedule_status import prometheus
 
 ROOT = Path(__file__).parents[1]
 RELEASES = ROOT / "tests/releases"

@@ -14,17 +14,17 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from orchestrator.adapters.templates import read_templates
+from orchestrator.core.backups.schedules import Terms, wanted
 from orchestrator.core.hosts.etcd_tools import Tool, ToolPlace
 from orchestrator.core.model.header import parse_header
 from orchestrator.core.scripts import Scripts
-from orchestrator.core.snapshots.schedules import Terms, wanted
 from orchestrator.distros import KUBLR
 from tests.support import builders
 
-ALWAYS = ("STATE", "RUN", "ATTEMPT", "STEP")
+EXPORTED_VARIABLES = ("STATE", "RUN", "ATTEMPT", "STEP")
 """The variables that `act.sh` exports to every action."""
-TOP: dict[str, tuple[str, ...]] = {"act.sh": (), "host.sh": (), "relay.sh": ("SC2154",)}
-TOP |= {f"by-hand/{name}.sh": ("SC2154",) for name in ("step", "check", "prepare", "guard")}
+TOP_LEVEL_SCRIPTS: dict[str, tuple[str, ...]] = {"act.sh": (), "host.sh": (), "relay.sh": ("SC2154",)}
+TOP_LEVEL_SCRIPTS |= {f"by-hand/{name}.sh": ("SC2154",) for name in ("step", "check", "prepare", "guard")}
 """The top-level scripts (action wrapper, shell functions, runbook scripts) and the warnings excluded in each.
 
 Their variables are set elsewhere: by the callers of relay.sh's functions, as each function's first line lists, or by
@@ -45,7 +45,7 @@ def with_values(text: str, *excluded: str) -> str:
     """Return the script, preceded by assignments to all its input variables."""
     header = parse_header(text)
     named = " ".join(f"{name}=value" for name in sorted(header.required | header.optional))
-    given = " ".join(f"{name}=value" for name in ALWAYS)
+    given = " ".join(f"{name}=value" for name in EXPORTED_VARIABLES)
     disabled = ",".join((*EXCLUDED, *excluded))
     return f"#!/bin/sh\n# shellcheck disable={disabled}\nexport {given}\n{named}\nset -- one two\n{text}"
 
@@ -66,7 +66,7 @@ def main() -> int:
     templates = read_templates()
     with tempfile.TemporaryDirectory() as directory:
         texts = {name: with_values(text) for name, text in Scripts(templates).items()}
-        texts |= {name: with_values(templates[name], *TOP[name]) for name in TOP}
+        texts |= {name: with_values(templates[name], *TOP_LEVEL_SCRIPTS[name]) for name in TOP_LEVEL_SCRIPTS}
         texts |= unit_scripts(templates)
         for name, text in texts.items():
             path = Path(directory) / name

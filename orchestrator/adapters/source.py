@@ -9,7 +9,7 @@ from pathlib import Path
 
 from orchestrator.core.model.call import Script
 from orchestrator.core.timeouts import HASH_S
-from orchestrator.ports import HostError, Remote
+from orchestrator.ports import HostReadError, Remote
 
 CHUNK_BYTES = 1024 * 1024
 SHORT_BYTES = 512 * 1024
@@ -109,8 +109,8 @@ class RemoteSource:
             return self._sha256
         values: dict[str, str | tuple[str, ...]] = {"path": self._path, "bytes": str(length), "hashed": "yes"}
         script = Script(file="observe/head.sh", values=values, timeout_s=HASH_S)
-        output = await self._remote.look(script.command(self._head))
+        output = await self._remote.query(script.command(self._head))
         if output.exit_code != 0:
             why = output.detail or output.stderr.decode("utf-8", "replace").strip()
-            raise HostError(f"{self._remote.name}: cannot hash {self._path}: {why}")
+            raise HostReadError(f"{self._remote.name}: cannot hash {self._path}: {why}")
         return output.text.split()[0]

@@ -6,29 +6,43 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any
 
+from pydantic import BaseModel
+from pydantic.json_schema import GenerateJsonSchema
+
+from orchestrator.core.backups.catalog import BackupMetadata
 from orchestrator.core.inventory.fleet import FleetFile
 from orchestrator.core.inventory.schema import DIALECT, inventory_schema, naming
-from orchestrator.core.model.document import Document, documents
+from orchestrator.core.model.document import documents
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.report import fleet, objects, recovery, rehearsal, run_report  # noqa: F401 - they define documents
-from orchestrator.core.snapshots import inspection  # noqa: F401 - so does this
-from orchestrator.core.snapshots.backups import BackupFacts
 from orchestrator.distros import DISTROS
+
+PUBLISHED_NAMES = {"Query": "Look", "RecoveryAction": "Fate", "StepRecord": "Step", "BackupMetadata": "BackupFacts"}
+"""The released name of each schema definition whose class has another name. Users' tools may refer to these."""
+
+
+class _PublishedSchema(GenerateJsonSchema):
+    """Generates schemas whose definitions have their published names."""
+
+    def normalize_name(self, name: str) -> str:
+        return PUBLISHED_NAMES.get(name) or super().normalize_name(name)
 
 
 def schemas() -> dict[str, Callable[[], dict[str, Any]]]:
     """Return a function that builds each schema, by the schema's name."""
-
-    def made(name: str, model: type[Plan | BackupFacts | Document]) -> dict[str, Any]:
-        found = model.model_json_schema(mode="serialization")
-        has_inventory = "Inventory" in found.get("$defs", {})
-        return {**DIALECT, **(naming(DISTROS, found) if has_inventory else found), "title": f"orchestrator {name}"}
-
-    models: dict[str, type[Plan | BackupFacts | Document]] = {"saved-plan": Plan, "backup-facts": BackupFacts}
-    models |= dict(documents())
-    found = {name: partial(made, name, model) for name, model in models.items()}
-    files = {
+    models: dict[str, type[BaseModel]] = {"saved-plan": Plan, "backup-facts": BackupMetadata, **dict(documents())}
+    return {
         "inventory": lambda: inventory_schema(DISTROS),
         "fleet-file": lambda: {**DIALECT, **FleetFile.model_json_schema(), "title": "orchestrator fleet-file"},
+        **{name: partial(_output_schema, name, model) for name, model in models.items()},
     }
-    return {**files, **found}
+
+
+def _output_schema(name: str, model: type[BaseModel]) -> dict[str, Any]:
+    schema = model.model_json_schema(mode="serialization", schema_generator=_PublishedSchema)
+    definitions = schema.get("$defs", {})
+    for published in definitions.keys() & PUBLISHED_NAMES.values():
+        definitions[published]["title"] = published
+    if "Inventory" in definitions:
+        schema = naming(DISTROS, schema)
+    return {**DIALECT, **schema, "title": f"orchestrator {name}"}

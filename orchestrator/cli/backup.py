@@ -12,10 +12,10 @@ from orchestrator.cli.exit import print_json, run_command
 from orchestrator.cli.groups import CommandGroup
 from orchestrator.cli.schedule import schedule, status
 from orchestrator.cli.session import opened
-from orchestrator.errors import UsageError, program
+from orchestrator.errors import UsageError, suggest_external
 
 if TYPE_CHECKING:
-    from orchestrator.app.backups import Backup
+    from orchestrator.app.backups.take import Backup
 
 commands = typer.Typer(name="backup", cls=CommandGroup)
 commands.command("schedule")(schedule)
@@ -56,23 +56,25 @@ def backup(
     Example: orchestrator backup -i cluster.yml --to ~/backups --keep 14
     """
     from orchestrator.adapters.stores.packed import packing_of
-    from orchestrator.app import backups
-    from orchestrator.app.snapshot_locations import open_store
-    from orchestrator.core.snapshots.locations import parse_destination
+    from orchestrator.app.backups import take
+    from orchestrator.app.sources.locations import open_store
+    from orchestrator.core.backups.locations import parse_destination
 
     if context.invoked_subcommand:
         return
 
     async def work() -> None:
         if to is None:
-            raise UsageError("name the place for the backup with --to", program("orchestrator", "backup", "--help"))
+            raise UsageError(
+                "name the place for the backup with --to", suggest_external("orchestrator", "backup", "--help")
+            )
         if with_secrets and not encrypt_to:
             text = "--with-secrets stores every key of the cluster: name a public key with --encrypt-to"
-            raise UsageError(text, program("orchestrator", "backup", "--help"))
+            raise UsageError(text, suggest_external("orchestrator", "backup", "--help"))
         packing = packing_of(compress, encrypt_to or ())
         store_at = open_store(parse_destination(to), private=bool(encrypt_to))
         async with store_at as (store, spool), opened(inventory, quiet=quiet) as cluster:
-            made = await backups.back_up(
+            made = await take.back_up(
                 cluster,
                 store,
                 spool,
@@ -116,10 +118,10 @@ def list_backups(
     """
     from orchestrator.adapters.screen.pieces import print_rows
     from orchestrator.adapters.screen.reporters import stdout
-    from orchestrator.app.catalog import backups_at
+    from orchestrator.app.sources.catalog import backups_at
+    from orchestrator.core.backups.locations import OnHost, parse_location
     from orchestrator.core.report.backups import backup_rows
     from orchestrator.core.report.json_output import backup_list_json
-    from orchestrator.core.snapshots.locations import OnHost, parse_location
 
     async def work() -> None:
         where = parse_location(place)

@@ -37,7 +37,7 @@ def one_of(*values: str) -> Completion:
 
 
 def _inventory(context: typer.Context) -> Inventory:
-    from orchestrator.adapters.inventory_file import load_inventory
+    from orchestrator.adapters.config.inventory_file import load_inventory
 
     return load_inventory(Path(context.params.get("inventory") or os.environ.get(VARIABLE) or HERE))
 
@@ -49,7 +49,7 @@ def _overrides(_: Any) -> Iterable[str]:
 
 
 def _runs(context: typer.Context) -> Iterable[str]:
-    from orchestrator.app.identity import cluster_folder
+    from orchestrator.app.session.ids import cluster_folder
 
     return sorted((path.name for path in cluster_folder(_inventory(context).cluster).iterdir()), reverse=True)
 

@@ -5,10 +5,10 @@ from __future__ import annotations
 import sys
 from typing import TYPE_CHECKING
 
-from orchestrator.errors import NotConfirmedError, again
+from orchestrator.errors import NotConfirmedError, suggest_retry
 
 if TYPE_CHECKING:
-    from orchestrator.app.cluster import Cluster
+    from orchestrator.app.session.cluster import Cluster
     from orchestrator.core.inventory.inventory import Host
     from orchestrator.core.model.cost import ResourceCost
     from orchestrator.core.model.plan import Plan
@@ -26,7 +26,7 @@ async def confirm_plan(
     from orchestrator.adapters.screen.reporters import stderr
     from orchestrator.core.report.plan import lost_lines, reboot_lines
 
-    with cluster.reporter.aside():
+    with cluster.reporter.suspended():
         brief = not verbose and made.kind != "finish"  # whose steps name what they delete
         print_plan(stderr(), made, verbose=verbose, brief=brief, rows=rows)
         if confirm is None and (lost := (*lost_lines(made), *reboot_lines(made))):  # the plan may have scrolled away
@@ -39,7 +39,7 @@ async def confirm_name(name: str, confirm: str | None) -> None:
     if confirm is None and sys.stdin.isatty():
         confirm = await _typed(f"Type the cluster's name to confirm ({name}): ")
     if confirm is None:
-        raise NotConfirmedError("not confirmed: no terminal to ask on", again("--confirm", name))
+        raise NotConfirmedError("not confirmed: no terminal to ask on", suggest_retry("--confirm", name))
     refuse_other_name(name, confirm)
 
 
@@ -47,7 +47,7 @@ async def _typed(question: str) -> str:
     """The operator's answer. Raises InterruptedRunError if it is a signal."""
     import asyncio
 
-    from orchestrator.app.terminal import ask
+    from orchestrator.app.session.terminal import ask
     from orchestrator.engine.stop import interruption
 
     try:
@@ -64,12 +64,12 @@ def refuse_other_name(name: str, confirm: str | None) -> None:
 
 async def confirm_destroyed(cluster: Cluster, left_out: tuple[Host, ...], destroyed: list[str] | None) -> None:
     """Raises NotConfirmedError unless the operator confirms for each left-out master that its old disk is gone."""
-    from orchestrator.app.terminal import ask
+    from orchestrator.app.session.terminal import ask
 
     for name in (host.name for host in left_out if host.name not in (destroyed or ())):
         said = ""
         if sys.stdin.isatty():
-            with cluster.reporter.aside():
+            with cluster.reporter.suspended():
                 said = await ask(
                     f"If {name} ever starts on its old disk, it can join the restored cluster and corrupt it. If it is "
                     f"destroyed, or that disk is removed for good, type its name ({name}): "
@@ -77,5 +77,5 @@ async def confirm_destroyed(cluster: Cluster, left_out: tuple[Host, ...], destro
         if said != name:
             raise NotConfirmedError(
                 f"not confirmed: {name} is left out, but its old disk may still exist",
-                again("--destroyed", name),
+                suggest_retry("--destroyed", name),
             )

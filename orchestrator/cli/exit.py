@@ -12,10 +12,10 @@ from pathlib import Path
 from types import FrameType
 from typing import TYPE_CHECKING, Any, NoReturn
 
-from orchestrator.errors import InterruptedRunError, NextStep, OrchestratorError, again, ours
+from orchestrator.errors import InterruptedRunError, NextStep, OrchestratorError, suggest_command, suggest_retry
 
 if TYPE_CHECKING:
-    from orchestrator.app.running import CompletedRun
+    from orchestrator.app.runs.execute import CompletedRun
     from orchestrator.core.model.document import Document
     from orchestrator.core.model.plan import Plan
 
@@ -70,9 +70,12 @@ def run_command(work: Callable[[], Coroutine[Any, Any, None]], inventory: Path |
     except (KeyboardInterrupt, asyncio.CancelledError):
         from orchestrator.engine.stop import interrupted_a_run, interruption
 
-        what, following = "interrupted", again()
+        what, following = "interrupted", suggest_retry()
         if interrupted_a_run():
-            what, following = "aborted; steps already running on hosts will finish on their own", ours("resume")
+            what, following = (
+                "aborted; steps already running on hosts will finish on their own",
+                suggest_command("resume"),
+            )
         fail(interruption(what, following), inventory)
 
 
@@ -122,7 +125,7 @@ def print_ended(ended: CompletedRun, inventory: Path, *, as_json: bool) -> None:
 def _print_result(ended: CompletedRun, inventory: Path, *, as_json: bool) -> None:
     from orchestrator.adapters.screen.reporters import stdout
     from orchestrator.adapters.screen.run_tables import print_evidence, print_result
-    from orchestrator.core.snapshots.locations import IDENTITY
+    from orchestrator.core.backups.locations import IDENTITY
 
     if as_json:
         from orchestrator.core.report.json_output import result_json

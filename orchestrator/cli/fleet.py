@@ -60,26 +60,26 @@ def fleet(
     def work() -> None:
         import asyncio
 
-        from orchestrator.adapters.fleet_file import load_fleet
+        from orchestrator.adapters.config.fleet_file import load_fleet
         from orchestrator.adapters.screen.reporters import make_reporter
-        from orchestrator.app import fleet
+        from orchestrator.app.fleet import dispatch
         from orchestrator.core.inventory.fleet import choose_clusters
         from orchestrator.core.report.fleet import worst_last
-        from orchestrator.core.text import seconds_of
+        from orchestrator.core.text import parse_seconds
         from orchestrator.core.timeouts import CLUSTER_S
 
         if scheduler and identity:
             raise UsageError("--identity stays on this machine: set ORCHESTRATOR_IDENTITY_FILE for the workers")
         wanted = cast("FleetAction", action)
         clusters = choose_clusters(load_fleet(file), _labels(label or ()), shard)
-        limit_s = seconds_of(time_limit) if time_limit else CLUSTER_S
-        tasks = fleet.tasks_of(wanted, clusters, etcd, file.parent if scheduler else None)
-        place = fleet.dask_workers(scheduler) if scheduler else fleet.local_processes(wanted)
-        most = jobs or (len(tasks) if scheduler else fleet.jobs_for(wanted))
+        limit_s = parse_seconds(time_limit) if time_limit else CLUSTER_S
+        tasks = dispatch.tasks_of(wanted, clusters, etcd, file.parent if scheduler else None)
+        place = dispatch.dask_workers(scheduler) if scheduler else dispatch.local_processes(wanted)
+        most = jobs or (len(tasks) if scheduler else dispatch.jobs_for(wanted))
         with make_reporter(quiet=quiet) as reporter:
-            results = asyncio.run(fleet.run_tasks(tasks, place, most, limit_s, reporter))
+            results = asyncio.run(dispatch.run_tasks(tasks, place, most, limit_s, reporter))
         _print(wanted, worst_last(results), junit, as_json=as_json)
-        if error := fleet.error_of(results):
+        if error := dispatch.error_of(results):
             raise error
 
     run_alone(work)

@@ -12,10 +12,10 @@ import typer
 
 from orchestrator.cli import complete, options
 from orchestrator.cli.exit import print_json, run_command
-from orchestrator.errors import UsageError, ours
+from orchestrator.errors import UsageError, suggest_command
 
 if TYPE_CHECKING:
-    from orchestrator.app.init import Found
+    from orchestrator.app.init.from_master import Found
 
 commands = typer.Typer()
 
@@ -57,13 +57,13 @@ def init(
 
     async def work() -> None:
         from orchestrator.adapters.screen.reporters import make_reporter
-        from orchestrator.app.described import read_described
+        from orchestrator.app.init.from_file import read_described
         from orchestrator.core.inventory.login import parse_login
 
         if out.exists():
             raise UsageError(f"{out} exists already: choose another name with -o")
         converted = await read_described(described, name) if described else None
-        from orchestrator.app import init as finding  # loads SSH, which a refusal of the file need not wait for
+        from orchestrator.app.init import from_master as finding
 
         finding.check_distribution(distribution)
         path = str(key.expanduser().absolute()) if key else ""
@@ -86,7 +86,7 @@ def init(
 
 async def _confirm(keys: Mapping[str, str]) -> bool:
     """Ask the operator whether these host keys are right."""
-    from orchestrator.app.terminal import ask
+    from orchestrator.app.session.terminal import ask
 
     if not sys.stdin.isatty():
         return False
@@ -102,7 +102,7 @@ async def _confirm(keys: Mapping[str, str]) -> bool:
 def _finish(found: Found, out: Path, *, as_json: bool) -> None:
     from orchestrator.adapters.screen.pieces import print_pairs
     from orchestrator.adapters.screen.reporters import stdout
-    from orchestrator.app.init import write
+    from orchestrator.app.init.from_master import write
     from orchestrator.core.report.found import found_json, found_lines
 
     write(found.draft, out)
@@ -110,5 +110,5 @@ def _finish(found: Found, out: Path, *, as_json: bool) -> None:
     if as_json:
         print_json(found_json(*told))
     else:
-        following = ours("check").line(str(out))
+        following = suggest_command("check").line(str(out))
         print_pairs(stdout(), (*found_lines(*told), ("next", following)))

@@ -20,7 +20,7 @@ from orchestrator.cli.exit import fail, leave, note_crash
 from orchestrator.cli.groups import LazyGroup
 from orchestrator.cli.repeated import repeated_option
 from orchestrator.cli.streams import secure_streams
-from orchestrator.errors import InterruptedRunError, OrchestratorError, UsageError, again, program
+from orchestrator.errors import InterruptedRunError, OrchestratorError, UsageError, suggest_external, suggest_retry
 
 app = typer.Typer(
     name="orchestrator",
@@ -81,7 +81,7 @@ def main() -> None:
         fail(InterruptedRunError("interrupted", signal_number=signal.SIGINT), None)
     except OSError as error:
         what = "write to standard output" if error.filename is None else f"use {error.filename}"
-        fail(OrchestratorError(f"cannot {what}: {error.strerror}", again()), None)
+        fail(OrchestratorError(f"cannot {what}: {error.strerror}", suggest_retry()), None)
     except Exception as error:  # Typer's usage errors share no public base class
         if not hasattr(error, "format_message"):
             note_crash()
@@ -89,7 +89,7 @@ def main() -> None:
         context = getattr(error, "ctx", None)
         path = context.command_path if context else "orchestrator"
         _drop_unlikely_options(error)
-        fail(UsageError(error.format_message(), program(*path.split(), "--help")), None)
+        fail(UsageError(error.format_message(), suggest_external(*path.split(), "--help")), None)
     leave(code or 0)
 
 

@@ -11,11 +11,11 @@ from orchestrator.cli import options
 from orchestrator.cli.complete import one_of
 from orchestrator.cli.exit import print_json, run_alone, warn
 from orchestrator.cli.session import opened, read_alone
-from orchestrator.errors import RefusedError, UsageError, program
+from orchestrator.errors import RefusedError, UsageError, suggest_external
 
 if TYPE_CHECKING:
-    from orchestrator.app.objects import Found
-    from orchestrator.etcd.store import Stored
+    from orchestrator.app.objects.reading import Found
+    from orchestrator.kubernetes.store import Stored
 
 commands = typer.Typer()
 Namespace = Annotated[str, typer.Option("-n", "--namespace", metavar="NAME", help="Only objects of this namespace.")]
@@ -44,14 +44,14 @@ def ls(
     """
     from orchestrator.adapters.screen.pieces import print_rows
     from orchestrator.adapters.screen.reporters import stdout
-    from orchestrator.app import objects
+    from orchestrator.app.objects import reading
     from orchestrator.core.report import objects as words
 
     def work() -> None:
         with read_alone(file, inventory, quiet=quiet) as (source, reporter):
-            store = objects.open_store(source.path, reporter)
-            (wanted,) = objects.queries(store, _joined(resource, name), ["" if everywhere else namespace])
-            found = objects.find(store, [wanted]) if resource else []
+            store = reading.open_store(source.path, reporter)
+            (wanted,) = reading.queries(store, _joined(resource, name), ["" if everywhere else namespace])
+            found = reading.find(store, [wanted]) if resource else []
         if not resource:
             counts = store.counts
             if as_json:
@@ -89,34 +89,34 @@ def get(
 
     Example: orchestrator snapshot get backup.db -n shop --for-apply
     """
-    from orchestrator.app import objects
-    from orchestrator.app.encryption_keys import masters_keys, read_keys
-    from orchestrator.etcd.objects import encryption_of
+    from orchestrator.app.objects import reading
+    from orchestrator.app.objects.encryption_keys import masters_keys, read_keys
+    from orchestrator.kubernetes.fields import encryption_of
 
     def work() -> None:
         if out not in FORMS:
             raise UsageError(f"unknown form {out!r} (expected one of {', '.join(FORMS)})")
         if not what and (everywhere or not namespace):
-            following = program("orchestrator", "snapshot", "ls", file)
+            following = suggest_external("orchestrator", "snapshot", "ls", file)
             raise UsageError("name an object, a kind, or a namespace with -n", following)
         keys = read_keys(encryption_config, opened(inventory, quiet=True))
         with read_alone(file, inventory, quiet=quiet) as (source, reporter):
-            store = objects.open_store(source.path, reporter)
-            (wanted,) = objects.queries(store, _joined(what, name), ["" if everywhere else namespace], keys)
-            stored = objects.find(store, [wanted])
+            store = reading.open_store(source.path, reporter)
+            (wanted,) = reading.queries(store, _joined(what, name), ["" if everywhere else namespace], keys)
+            stored = reading.find(store, [wanted])
             if out == "raw":
                 if not show_secrets and any(it.key.resource == "secrets" for it in stored):
                     raise UsageError("this is a Secret: add --show-secrets")
                 _print_raw([it.value for it in stored])
                 return
             if for_apply and not what:
-                stored = objects.with_namespace(store, stored, namespace)
+                stored = reading.with_namespace(store, stored, namespace)
         if for_apply and not show_secrets:
             stored = _without_secrets(stored)
         if inventory and not encryption_config and any(encryption_of(it.value) for it in stored):
             keys = masters_keys(opened(inventory, quiet=True))
-        found = objects.read(stored, keys, secrets=show_secrets)
-        _print_found(list(objects.applicable(found, is_named=bool(wanted.name)) if for_apply else found), out)
+        found = reading.read(stored, keys, secrets=show_secrets)
+        _print_found(list(reading.applicable(found, is_named=bool(wanted.name)) if for_apply else found), out)
 
     run_alone(work)
 
@@ -136,11 +136,11 @@ def _print_raw(values: list[bytes]) -> None:
 
 
 def _without_secrets(stored: list[Stored]) -> list[Stored]:
-    from orchestrator.core.text import count
+    from orchestrator.core.text import pluralize
 
     others = [it for it in stored if it.key.resource != "secrets"]
     if number := len(stored) - len(others):
-        warn(f"{count(number, 'Secret')} left out: add --show-secrets")
+        warn(f"{pluralize(number, 'Secret')} left out: add --show-secrets")
     return others
 
 
@@ -148,9 +148,9 @@ def _print_found(found: list[Found], form: str) -> None:
     """Print the objects that can be read. Raises RefusedError for the others."""
     import json
 
-    from orchestrator.adapters.yaml import write_yaml
+    from orchestrator.adapters.config.yaml import write_yaml
     from orchestrator.core.report.objects import unknown_comments
-    from orchestrator.core.text import count, few, one_per_line
+    from orchestrator.core.text import one_per_line, pluralize, truncate_list
 
     good = [it for it in found if not it.fault]
     if form == "yaml":
@@ -163,7 +163,7 @@ def _print_found(found: list[Found], form: str) -> None:
         if paths := ", ".join(field.path for field in it.unknown):
             warn(f"{it.key.resource} {it.key.full_name}: unknown fields, only as comments in YAML: {paths}")
     if faults := [f"{it.key.resource} {it.key.full_name}: {it.fault}" for it in found if it.fault]:
-        raise RefusedError(one_per_line(f"cannot read {count(len(faults), 'object')}", few(faults)))
+        raise RefusedError(one_per_line(f"cannot read {pluralize(len(faults), 'object')}", truncate_list(faults)))
 
 
 @commands.command("diff")
@@ -182,12 +182,12 @@ def diff(
 
     Example: orchestrator snapshot diff monday.db tuesday.db
     """
-    from orchestrator.adapters.at_rest import Keys
+    from orchestrator.adapters.objects.at_rest import Keys
     from orchestrator.adapters.screen.pieces import print_indented
     from orchestrator.adapters.screen.reporters import stdout
-    from orchestrator.app import objects
-    from orchestrator.app.diff import diff_stores
-    from orchestrator.app.encryption_keys import masters_keys, read_keys
+    from orchestrator.app.objects import reading
+    from orchestrator.app.objects.diff import diff_stores
+    from orchestrator.app.objects.encryption_keys import masters_keys, read_keys
     from orchestrator.core.report.objects import change_lines, changes_json
 
     def work() -> None:
@@ -198,10 +198,10 @@ def diff(
         ):
 
             def fetch_keys() -> Keys:
-                with reporter.aside():
+                with reporter.suspended():
                     return masters_keys(opened(inventory, quiet=True))
 
-            before, after = objects.open_store(one.path, reporter), objects.open_store(other.path, reporter)
+            before, after = reading.open_store(one.path, reporter), reading.open_store(other.path, reporter)
             rows, changed = diff_stores(
                 before,
                 after,

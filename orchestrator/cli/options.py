@@ -10,7 +10,7 @@ from typing import Annotated
 import typer
 
 from orchestrator.cli import complete
-from orchestrator.errors import UsageError, program
+from orchestrator.errors import UsageError, suggest_external
 
 FILE, NAME, PLACE = "FILE", "NAME", "PLACE"
 
@@ -38,10 +38,10 @@ def only(*names: str) -> Callable[[str], str]:
 
 def _known_rate(text: str) -> str:
     """Refuse what is not a rate, before anything logs in."""
-    from orchestrator.core.text import rate_of
+    from orchestrator.core.text import parse_rate
 
     try:
-        rate_of(text)
+        parse_rate(text)
     except UsageError as error:
         raise typer.BadParameter(error.message) from error
     return text
@@ -50,7 +50,7 @@ def _known_rate(text: str) -> str:
 def _use_identity(path: Path | None) -> Path | None:
     """Set the variable that names this file. Whatever reads a snapshot looks there: a resumed run may, too."""
     if path:
-        from orchestrator.core.snapshots.locations import IDENTITY
+        from orchestrator.core.backups.locations import IDENTITY
 
         os.environ[IDENTITY] = str(path.expanduser().absolute())
     return path
@@ -80,7 +80,7 @@ def required_snapshot(command: str, option: str | None, argument: str | None) ->
     """Return the same for a command that needs a snapshot. Raises UsageError without one."""
     if snapshot := one_snapshot(option, argument):
         return snapshot
-    raise UsageError("Missing option '--snapshot'.", program("orchestrator", command, "--help"))
+    raise UsageError("Missing option '--snapshot'.", suggest_external("orchestrator", command, "--help"))
 
 
 Inventory = Annotated[

@@ -35,9 +35,9 @@ def put_back(
     """
     from orchestrator.adapters.screen.pieces import print_lines, print_rows
     from orchestrator.adapters.screen.reporters import stdout
-    from orchestrator.app import put_back as putting_back
-    from orchestrator.app import running
-    from orchestrator.core.snapshots.host_changes import change_rows
+    from orchestrator.app.restore import put_back as putting_back
+    from orchestrator.app.runs import execute
+    from orchestrator.core.backups.host_changes import change_rows
 
     async def work() -> None:
         ended = None
@@ -47,7 +47,7 @@ def put_back(
                 print_rows(stdout(), change_rows(found.states, found.without))
             if found.plan and not dry_run:
                 await confirm_plan(cluster, found.plan, confirm, verbose)
-                ended = await running.run_plan(cluster, found.plan)
+                ended = await execute.run_plan(cluster, found.plan)
         if ended:
             print_ended(ended, inventory, as_json=as_json)
         elif as_json:

@@ -14,13 +14,13 @@ from orchestrator.cli.complete import one_of
 from orchestrator.cli.confirm import confirm_name, refuse_other_name
 from orchestrator.cli.exit import fail, print_json, run_alone, run_command, warn
 from orchestrator.cli.session import opened, read_alone
-from orchestrator.errors import NextStep, UsageError, program
+from orchestrator.errors import NextStep, UsageError, suggest_external
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-    from orchestrator.app.recovery.recover import RecoverySession
-    from orchestrator.app.recovery.source import Wanted
+    from orchestrator.app.objects.recover import RecoverySession
+    from orchestrator.app.objects.recovery_source import Wanted
     from orchestrator.core.objects.recovery import Recovery
 
 commands = typer.Typer()
@@ -94,8 +94,8 @@ def recover(
 
     Example: orchestrator recover -i cluster.yml --snapshot backup.db -n shop
     """
-    from orchestrator.app.recovery.recover import RecoverySession, session_on_master
-    from orchestrator.app.recovery.source import Wanted
+    from orchestrator.app.objects.recover import RecoverySession, session_on_master
+    from orchestrator.app.objects.recovery_source import Wanted
 
     namespaces = tuple(dict.fromkeys(name for names in namespace or () for name in names.split(",") if name))
     words = _with_kinds([word for word in what or () if word])
@@ -120,8 +120,8 @@ def recover(
     def through_kubectl(file: Path) -> None:
         import asyncio
 
-        from orchestrator.adapters.kubectl import Kubectl
-        from orchestrator.app.encryption_keys import read_keys
+        from orchestrator.adapters.objects.kubectl import Kubectl
+        from orchestrator.app.objects.encryption_keys import read_keys
 
         keys = read_keys(encryption_config, opened(inventory, quiet=True))
         with read_alone(snapshot, inventory, quiet=quiet) as (source, reporter), Kubectl(file) as api:
@@ -172,8 +172,8 @@ async def _recover(session: RecoverySession, asked: _Asked) -> None:
     """Run the recovery with a prompt for the cluster's name, and print the plan or the result."""
     from orchestrator.adapters.screen.pieces import print_pairs
     from orchestrator.adapters.screen.reporters import stderr, stdout
-    from orchestrator.app.recovery.recover import export_error
-    from orchestrator.app.recovery.writing import recovery_error
+    from orchestrator.app.objects.recover import export_error
+    from orchestrator.app.objects.recovery_apply import recovery_error
     from orchestrator.core.objects.recovery import Outcome
     from orchestrator.core.report.recovery import recovery_json, recovery_lines, result_lines
 
@@ -183,13 +183,13 @@ async def _recover(session: RecoverySession, asked: _Asked) -> None:
         return (*recovery_lines(address, name, recovery), *_hint_lines(recovery, asked))
 
     async def confirm(recovery: Recovery) -> None:
-        with session.reporter.aside():
+        with session.reporter.suspended():
             print_pairs(stderr(), plan_lines(recovery))
             await confirm_name(name, asked.confirm)
 
     recovery, outcome = await session.recover(asked.wanted, None if asked.dry_run or asked.as_yaml else confirm)
     if asked.as_yaml:
-        with session.reporter.aside():
+        with session.reporter.suspended():
             print_pairs(stderr(), plan_lines(recovery))
             _print_manifests(recovery, secrets=asked.show_secrets)
         if error := export_error(recovery):
@@ -212,7 +212,7 @@ def _follow_ups(recovery: Recovery, asked: _Asked) -> dict[str, NextStep]:
     from orchestrator.core.report.recovery import following_words
 
     return {
-        subject: program("orchestrator", "recover", *what, *asked.same_options)
+        subject: suggest_external("orchestrator", "recover", *what, *asked.same_options)
         for subject, what in following_words(recovery)
     }
 
@@ -226,17 +226,17 @@ def _hint_lines(recovery: Recovery, asked: _Asked) -> list[tuple[str, str]]:
 
 def _print_manifests(made: Recovery, *, secrets: bool) -> None:
     """Print the objects that are missing in the cluster, for `kubectl apply` or Git."""
-    from orchestrator.adapters.yaml import write_yaml
-    from orchestrator.core.objects.recovery import VOLUMES, Fate
+    from orchestrator.adapters.config.yaml import write_yaml
+    from orchestrator.core.objects.recovery import VOLUMES, RecoveryAction
 
     values = []
     for it in made.written:
-        if it.fate is Fate.RECONNECT and it.key.resource == VOLUMES:
+        if it.fate is RecoveryAction.RECONNECT and it.key.resource == VOLUMES:
             warn(f"volume {it.key.name} is Released: delete `uid` in its `claimRef`, or run this without -o")
-        elif it.key.resource == "secrets" and it.fate is Fate.CREATE and not secrets:
+        elif it.key.resource == "secrets" and it.fate is RecoveryAction.CREATE and not secrets:
             warn(f"Secret {it.key.full_name} left out: add --show-secrets")
-        elif it.fate is Fate.CREATE:
+        elif it.fate is RecoveryAction.CREATE:
             values.append(dict(it.value))
-        if it.later_owners or (it.fate is Fate.RECONNECT and it.key.resource != VOLUMES):
+        if it.later_owners or (it.fate is RecoveryAction.RECONNECT and it.key.resource != VOLUMES):
             warn(f"{it.key.resource} {it.key.full_name} gets its owner reference only without -o")
     print("---\n".join(map(write_yaml, values)), end="", flush=True)

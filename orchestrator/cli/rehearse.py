@@ -17,8 +17,8 @@ from orchestrator.cli.session import opened, read_alone
 from orchestrator.errors import RefusedError
 
 if TYPE_CHECKING:
-    from orchestrator.app.rehearsal_programs import RehearsalPrograms
-    from orchestrator.core.snapshots.rehearsal import Rehearsal
+    from orchestrator.app.rehearsal.binaries import RehearsalPrograms
+    from orchestrator.core.rehearsal.result import Rehearsal
 
     Show = Callable[[str, Rehearsal], None]
 
@@ -57,7 +57,7 @@ def rehearse(
 
     Example: orchestrator rehearse backup.db
     """
-    from orchestrator.app.rehearsal_programs import RehearsalPrograms
+    from orchestrator.app.rehearsal.binaries import RehearsalPrograms
 
     chosen = RehearsalPrograms(etcd, kube_apiserver, tuple(image or ()), encryption_config or "", api)
     show = partial(_show, report=report, as_json=as_json)
@@ -69,7 +69,7 @@ def rehearse(
 
 
 def _here(file: str, inventory: Path | None, chosen: RehearsalPrograms, show: Show, *, quiet: bool) -> None:
-    from orchestrator.app.rehearsal import rehearse_with
+    from orchestrator.app.rehearsal.local import rehearse_with
 
     with ExitStack() as files:
         keys = None
@@ -86,9 +86,9 @@ async def _on_host(
 ) -> None:
     import asyncio
 
-    from orchestrator.adapters.inventory_file import load_inventory
-    from orchestrator.app.host_rehearsal import rehearse_on
-    from orchestrator.app.snapshot_access import with_snapshot
+    from orchestrator.adapters.config.inventory_file import load_inventory
+    from orchestrator.app.rehearsal.on_host import rehearse_on
+    from orchestrator.app.sources.access import with_snapshot
     from orchestrator.engine.stop import interruption
 
     chosen.refuse_unfit(host)
@@ -110,7 +110,7 @@ def _show(address: str, found: Rehearsal, *, report: Path | None, as_json: bool)
 
     lines = list(rehearsal_lines(found))
     if report:
-        from orchestrator.app.reports import write_rehearsal
+        from orchestrator.app.runs.reports import write_rehearsal
 
         lines.append(("report", str(write_rehearsal(report, address, found))))
     if as_json:

@@ -13,7 +13,7 @@ from orchestrator.cli import options
 from orchestrator.cli.confirm import confirm_destroyed, confirm_plan
 from orchestrator.cli.exit import fail, print_dry_run, print_ended, print_json, run_command
 from orchestrator.cli.session import opened, with_any_snapshot
-from orchestrator.errors import NextStep, UsageError, ours, program
+from orchestrator.errors import NextStep, UsageError, suggest_command, suggest_external
 
 if TYPE_CHECKING:
     from orchestrator.core.model.plan import Plan
@@ -45,7 +45,7 @@ def check(
     from orchestrator.adapters.screen.check_tables import print_findings
     from orchestrator.adapters.screen.pieces import print_next, print_text
     from orchestrator.adapters.screen.reporters import stdout
-    from orchestrator.app.diagnosis import diagnose_cluster
+    from orchestrator.app.restore.diagnosis import diagnose_cluster
 
     async def work() -> None:
         opening = opened(inventory, quiet=quiet, without=without, gone=gone)
@@ -55,7 +55,7 @@ def check(
             )
             hosts = (*checked.seen.views, *checked.seen.silent)
             following = diagnosis.command.line(str(inventory), sys.argv[1:])
-            with cluster.reporter.aside():
+            with cluster.reporter.suspended():
                 if as_json:
                     from orchestrator.core.report.json_output import check_json
 
@@ -101,8 +101,8 @@ def plan(
 
     Example: orchestrator plan -i cluster.yml --snapshot backup.db -o restore.plan
     """
-    from orchestrator.app import planning, saved_plan
-    from orchestrator.app.snapshot_access import with_snapshot
+    from orchestrator.app.restore import planning, saved_plan
+    from orchestrator.app.sources.access import with_snapshot
 
     async def work() -> None:
         opening = opened(inventory, quiet=quiet, without=without, gone=gone)
@@ -115,7 +115,9 @@ def plan(
         if runbook:
             saved_plan.write_runbook(made, runbook)
         following = (
-            program("orchestrator", "apply", str(out)) if out else _restore_command(made, found.address, identity)
+            suggest_external("orchestrator", "apply", str(out))
+            if out
+            else _restore_command(made, found.address, identity)
         )
         if as_json:
             from orchestrator.core.report.json_output import plan_json
@@ -160,8 +162,9 @@ def restore(
 
     Example: orchestrator restore -i cluster.yml --snapshot backup.db
     """
-    from orchestrator.app import planning, running
-    from orchestrator.app.snapshot_access import with_snapshot
+    from orchestrator.app.restore import planning
+    from orchestrator.app.runs import execute
+    from orchestrator.app.sources.access import with_snapshot
 
     async def work() -> None:
         opening = opened(inventory, quiet=quiet, without=without, gone=gone, confirm=confirm)
@@ -170,12 +173,12 @@ def restore(
             planned = await make(cluster, found, frozenset(override or ()), inventory)
             made = planned.plan
             if dry_run:
-                with cluster.reporter.aside():
+                with cluster.reporter.suspended():
                     print_dry_run(made, _restore_command(made, found.address, identity), inventory, as_json, verbose)
                 return
             await confirm_plan(cluster, made, confirm, verbose, planned.rows if diff else ())
             await confirm_destroyed(cluster, made.inventory.left_out, destroyed)
-            ended = await running.run_plan(
+            ended = await execute.run_plan(
                 cluster, made, snapshot=found.path, answers=options.answers(volumes_done), limit=limit_rate
             )
         print_ended(ended, inventory, as_json=as_json)
@@ -201,7 +204,8 @@ def apply(
 
     Example: orchestrator apply restore.plan --confirm prod-1
     """
-    from orchestrator.app import running, saved_plan
+    from orchestrator.app.restore import saved_plan
+    from orchestrator.app.runs import execute
 
     async def work() -> None:
         async with opened(
@@ -210,7 +214,7 @@ def apply(
             await saved_plan.refuse_stale(cluster, made)
             await confirm_plan(cluster, made, confirm, verbose)
             await confirm_destroyed(cluster, made.inventory.left_out, destroyed)
-            ended = await running.run_plan(cluster, made, answers=options.answers(volumes_done), limit=limit_rate)
+            ended = await execute.run_plan(cluster, made, answers=options.answers(volumes_done), limit=limit_rate)
         print_ended(ended, where, as_json=as_json)
 
     try:
@@ -223,9 +227,9 @@ def apply(
 
 
 def _restore_command(made: Plan, snapshot: str, identity: Path | None) -> NextStep:
-    from orchestrator.app.planning import check_options, method_options
+    from orchestrator.app.restore.planning import check_options, method_options
 
     extra = check_options(made.inventory, snapshot, made.overrides, made.undoes)
     extra += method_options(made.strategy, made.tool)
     extra += ["--identity", str(identity)] if identity else []
-    return ours("restore", *extra)
+    return suggest_command("restore", *extra)

@@ -10,7 +10,7 @@ from orchestrator.cli import complete, options
 from orchestrator.cli.confirm import confirm_destroyed, confirm_plan
 from orchestrator.cli.exit import print_dry_run, print_ended, run_command
 from orchestrator.cli.session import opened, with_any_snapshot
-from orchestrator.errors import ours
+from orchestrator.errors import suggest_command
 
 commands = typer.Typer()
 
@@ -36,14 +36,14 @@ def resume(
 
     Example: orchestrator resume -i cluster.yml
     """
-    from orchestrator.app import running
+    from orchestrator.app.runs import execute
 
     async def work() -> None:
         opening = opened(inventory, quiet=quiet, without=without, confirm=confirm, late=late)
         async with with_any_snapshot(snapshot, opening) as (cluster, found):
             await confirm_destroyed(cluster, cluster.inventory.left_out, destroyed)
             path = found.path if found else None
-            ended = await running.resume(
+            ended = await execute.resume(
                 cluster,
                 run,
                 snapshot=path,
@@ -82,20 +82,20 @@ def restart_workers(
 
     Example: orchestrator restart-workers -i cluster.yml
     """
-    from orchestrator.app import running, workers
+    from orchestrator.app.runs import execute, workers
 
     async def work() -> None:
         async with opened(inventory, quiet=quiet, without=without, confirm=confirm) as cluster:
             await confirm_destroyed(cluster, cluster.inventory.left_out, destroyed)
             unfinished = await workers.open_workers_run(cluster)
             if unfinished:
-                ended = await running.resume(
+                ended = await execute.resume(
                     cluster, unfinished.run, confirm=lambda plan: confirm_plan(cluster, plan, confirm, verbose)
                 )
             else:
                 made = await workers.plan_workers(workers.with_restart(cluster, restart))
                 await confirm_plan(cluster, made, confirm, verbose)
-                ended = await running.run_plan(cluster, made)
+                ended = await execute.run_plan(cluster, made)
         print_ended(ended, inventory, as_json=as_json)
 
     run_command(work, inventory)
@@ -122,7 +122,8 @@ def join(
 
     Example: orchestrator join master-2 -i cluster.yml
     """
-    from orchestrator.app import joining, running
+    from orchestrator.app.restore import join as joining
+    from orchestrator.app.runs import execute
 
     async def work() -> None:
         ended = None
@@ -130,12 +131,12 @@ def join(
             made = await joining.plan_join(cluster, host, frozenset(override or ()), etcd)
             if not dry_run:
                 await confirm_plan(cluster, made, confirm, verbose)
-                ended = await running.run_plan(cluster, made)
+                ended = await execute.run_plan(cluster, made)
                 await joining.tell_result(cluster, made, host)
         if ended:
             print_ended(ended, inventory, as_json=as_json)
         else:
-            print_dry_run(made, ours("join", host), inventory, as_json, verbose)
+            print_dry_run(made, suggest_command("join", host), inventory, as_json, verbose)
 
     run_command(work, inventory)
 

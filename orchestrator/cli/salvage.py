@@ -10,7 +10,7 @@ import typer
 from orchestrator.cli import options
 from orchestrator.cli.exit import print_json, run_command
 from orchestrator.cli.session import opened
-from orchestrator.errors import UsageError, ours
+from orchestrator.errors import UsageError, suggest_command
 
 commands = typer.Typer()
 
@@ -34,7 +34,7 @@ def salvage(
     """
 
     async def work() -> None:
-        from orchestrator.app import salvage as salvaging
+        from orchestrator.app.backups import salvage as salvaging
 
         if to.suffix != ".db":
             raise UsageError(f"the name of the file must end in .db: {to}")
@@ -53,10 +53,10 @@ def salvage(
         else:
             from orchestrator.adapters.screen.pieces import print_pairs
             from orchestrator.adapters.screen.reporters import stdout
-            from orchestrator.core.snapshots.salvage import salvage_lines
+            from orchestrator.core.backups.salvage import salvage_lines
 
             lines = salvage_lines(str(made.path), made.facts, made.candidates, made.failed, made.silent)
-            following = ours("plan", "--snapshot", str(made.path)).line(str(inventory))
+            following = suggest_command("plan", "--snapshot", str(made.path)).line(str(inventory))
             print_pairs(stdout(), (*lines, ("next", following)))
 
     run_command(work, inventory)

@@ -48,11 +48,12 @@ def schedule(
 
     Example: orchestrator backup schedule -i cluster.yml --every 6h --keep 28
     """
-    from orchestrator.adapters.age import read_public_keys
     from orchestrator.adapters.screen.pieces import print_lines
     from orchestrator.adapters.screen.reporters import stdout
-    from orchestrator.app import running, schedules
-    from orchestrator.core.snapshots.schedules import Terms, folder_of, parse_period, parse_unit
+    from orchestrator.adapters.stores.age import read_public_keys
+    from orchestrator.app.backups import schedules
+    from orchestrator.app.runs import execute
+    from orchestrator.core.backups.schedules import Terms, folder_of, parse_period, parse_unit
 
     async def work() -> None:
         if folder:
@@ -72,7 +73,7 @@ def schedule(
                 print_lines(stdout(), found.diffs)
             if found.plan and not dry_run:
                 await confirm_plan(cluster, found.plan, confirm, verbose)
-                ended = await running.run_plan(cluster, found.plan)
+                ended = await execute.run_plan(cluster, found.plan)
         if ended:
             print_ended(ended, inventory, as_json=as_json)
         elif as_json:
@@ -107,9 +108,10 @@ def status(
     """
     from orchestrator.adapters.screen.pieces import print_lines, print_pairs
     from orchestrator.adapters.screen.reporters import stdout
-    from orchestrator.app import schedules
-    from orchestrator.core.snapshots import schedule_status
-    from orchestrator.core.text import seconds_of
+    from orchestrator.app.backups import schedules
+    from orchestrator.app.sources.schedules import look_at_schedules
+    from orchestrator.core.backups import schedule_status
+    from orchestrator.core.text import parse_seconds
 
     async def work() -> None:
         try:
@@ -123,14 +125,14 @@ def status(
 
     async def tell() -> None:
         async with opened(inventory, quiet=quiet or nagios) as cluster:
-            schedules_found, silent = await schedules.look_at_schedules(cluster)
+            schedules_found, silent = await look_at_schedules(cluster)
             name = cluster.inventory.cluster
         found = schedule_status.statuses(schedules_found.values())
         if prometheus:
             is_up = {host.name: host.name in schedules_found for host in cluster.inventory.masters}
             schedules.write_metrics(prometheus, schedule_status.prometheus(name, found, is_up))
         if nagios:
-            after = [seconds_of(text) for text in (warn_after, critical_after)]
+            after = [parse_seconds(text) for text in (warn_after, critical_after)]
             told = schedule_status.nagios(found, silent, warn_after_s=after[0], critical_after_s=after[1])
             print_lines(stdout(), (told.line,))
             raise typer.Exit(told.code)

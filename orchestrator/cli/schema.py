@@ -7,7 +7,7 @@ from typing import Annotated
 import typer
 
 from orchestrator.cli.exit import run_command
-from orchestrator.errors import UsageError, program
+from orchestrator.errors import UsageError, suggest_external
 
 commands = typer.Typer()
 
@@ -37,7 +37,7 @@ def schema(
         if name not in known:
             raise UsageError(
                 f"unknown schema {name!r} (expected one of: {', '.join(sorted(known))})",
-                program("orchestrator", "schema", "--help"),
+                suggest_external("orchestrator", "schema", "--help"),
             )
         print(json.dumps(known[name](), indent=2, sort_keys=True), flush=True)
 

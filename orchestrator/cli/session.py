@@ -12,8 +12,8 @@ from orchestrator.cli.confirm import refuse_other_name
 from orchestrator.errors import OrchestratorError
 
 if TYPE_CHECKING:
-    from orchestrator.app.cluster import Cluster
-    from orchestrator.app.located import Located
+    from orchestrator.app.session.cluster import Cluster
+    from orchestrator.app.session.local_snapshot import Located
     from orchestrator.core.inventory.inventory import Inventory
     from orchestrator.ports import Reporter
 
@@ -33,9 +33,9 @@ async def opened(
     """The cluster, with a reporter, while the connections are open. What the laptop alone can refuse is refused before
     the first login: a host that the inventory does not have, a ``master`` that is not one, a ``confirm`` that is not
     the cluster's name."""
-    from orchestrator.adapters.inventory_file import load_inventory
+    from orchestrator.adapters.config.inventory_file import load_inventory
     from orchestrator.adapters.screen.reporters import make_reporter
-    from orchestrator.app.cluster import open_cluster
+    from orchestrator.app.session.cluster import open_cluster
 
     left_out: list[str] = []
     if inventory is None or isinstance(inventory, Path):
@@ -52,7 +52,7 @@ async def opened(
                 yield cluster
             except OrchestratorError as error:
                 if cluster.remotes:
-                    from orchestrator.app.down import add_what_is_down
+                    from orchestrator.app.runs.outage import add_what_is_down
 
                     await add_what_is_down(cluster, error)
                 raise
@@ -64,7 +64,7 @@ async def with_any_snapshot(
 ) -> AsyncIterator[tuple[Cluster, Located | None]]:
     """Connect to the cluster, and yield it with the snapshot, or with None if no snapshot is named."""
     if snapshot:  # without a snapshot, `check` starts faster by not importing the readers
-        from orchestrator.app.snapshot_access import with_snapshot
+        from orchestrator.app.sources.access import with_snapshot
 
         async with with_snapshot(snapshot, opening) as (cluster, source):
             yield cluster, source
@@ -78,6 +78,6 @@ def read_alone(
 ) -> AbstractContextManager[tuple[Located, Reporter]]:
     """Open a snapshot for a command that connects to the cluster only if the file is on a host."""
     from orchestrator.adapters.screen.reporters import make_reporter
-    from orchestrator.app.snapshot_access import standalone_snapshot
+    from orchestrator.app.sources.access import standalone_snapshot
 
     return standalone_snapshot(snapshot, opened(inventory, quiet=quiet), lambda: make_reporter(quiet=quiet))

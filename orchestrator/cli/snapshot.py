@@ -35,13 +35,13 @@ def verify(
     Example: orchestrator snapshot verify backup.db
     """
     from orchestrator.adapters.screen.reporters import stdout
-    from orchestrator.app import snapshots
+    from orchestrator.app.objects import inspection
 
     def work() -> None:
         with read_alone(file, inventory, quiet=quiet) as (source, reporter):
-            found = snapshots.verify_file(source, reporter)
+            found = inspection.verify_file(source, reporter)
         if as_json:
-            from orchestrator.core.snapshots.inspection import verification_json
+            from orchestrator.core.backups.inspection import verification_json
 
             print_json(verification_json(found))
         else:
@@ -76,11 +76,11 @@ def inspect(
     Example: orchestrator snapshot inspect backup.db --json
     """
     from orchestrator.adapters.screen.reporters import stdout
-    from orchestrator.app import snapshots
+    from orchestrator.app.objects import inspection
 
     def work() -> None:
         with read_alone(file, inventory, quiet=quiet) as (source, reporter):
-            found = snapshots.inspect_file(
+            found = inspection.inspect_file(
                 source, reporter, initial_cluster=initial_cluster, token=token, bump=bump_revision
             )
         if as_json:

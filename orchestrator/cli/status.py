@@ -11,10 +11,10 @@ import typer
 from orchestrator.cli import complete, options
 from orchestrator.cli.exit import print_json, run_command
 from orchestrator.cli.session import opened
-from orchestrator.errors import ours
+from orchestrator.errors import suggest_command
 
 if TYPE_CHECKING:
-    from orchestrator.app.cluster import Cluster
+    from orchestrator.app.session.cluster import Cluster
     from orchestrator.core.report.outlook import Outlook
 
 commands = typer.Typer()
@@ -66,15 +66,15 @@ async def _show(
     """Print the state of the run, or the last runs if none is open. With ``before``, only what is new."""
     from orchestrator.adapters.screen.reporters import stdout
     from orchestrator.adapters.screen.run_tables import print_status
-    from orchestrator.app import past
+    from orchestrator.app.runs import listing
 
-    known = await past.find_with_plan(cluster, run)
+    known = await listing.find_with_plan(cluster, run)
     if known is None:
         await _show_runs(cluster, inventory, LAST_RUNS, as_json=as_json)
         return None
     state, made = known
     silent = tuple(sorted(cluster.opened.failures))
-    found, events = await past.assess_run(cluster, state, made)
+    found, events = await listing.assess_run(cluster, state, made)
     if as_json:
         from orchestrator.core.report.json_output import status_json
 
@@ -112,8 +112,8 @@ async def _show_runs(cluster: Cluster, inventory: Path, most: int | None, *, as_
     from orchestrator.adapters.screen.pieces import print_lines
     from orchestrator.adapters.screen.reporters import stdout
     from orchestrator.adapters.screen.run_tables import print_runs
-    from orchestrator.app.down import down_in_cluster
-    from orchestrator.app.past import look_back
+    from orchestrator.app.runs.listing import look_back
+    from orchestrator.app.runs.outage import down_in_cluster
     from orchestrator.core.report.runs import runs_json
 
     found, down = await look_back(cluster, most), await down_in_cluster(cluster)
@@ -127,7 +127,7 @@ async def _show_runs(cluster: Cluster, inventory: Path, most: int | None, *, as_
     print_runs(stdout(), title, found, cluster.clock.time(), inventory, silent)
     print_down(stdout(), down)
     if most:
-        print_lines(stdout(), ("", f"How the cluster is: {ours('check').line(str(inventory))}"))
+        print_lines(stdout(), ("", f"How the cluster is: {suggest_command('check').line(str(inventory))}"))
 
 
 @commands.command()
@@ -148,7 +148,7 @@ def report(
     async def work() -> None:
         from orchestrator.adapters.screen.pieces import print_pairs
         from orchestrator.adapters.screen.reporters import stdout
-        from orchestrator.app import reports
+        from orchestrator.app.runs import reports
 
         async with opened(inventory, quiet=quiet) as cluster:
             found, page = await reports.make_again(cluster, run)

@@ -12,10 +12,10 @@ from orchestrator.cli import complete, options
 from orchestrator.cli.confirm import confirm_destroyed, confirm_plan
 from orchestrator.cli.exit import print_dry_run, print_ended, run_command
 from orchestrator.cli.session import opened
-from orchestrator.errors import NextStep, ours
+from orchestrator.errors import NextStep, suggest_command
 
 if TYPE_CHECKING:
-    from orchestrator.app.undo import Kind, Undoing
+    from orchestrator.app.restore.undo import Kind, Undoing
 
 commands = typer.Typer()
 COMMANDS: dict[Kind, str] = {
@@ -51,7 +51,7 @@ def command_of(kind: Kind) -> Callable[..., None]:
         verbose: options.Verbose = 0,
         quiet: options.Quiet = False,
     ) -> None:
-        from orchestrator.app import undo as undoing
+        from orchestrator.app.restore import undo as undoing
 
         async def work() -> None:
             ended = None
@@ -88,7 +88,7 @@ def _same_undo(found: Undoing, run: str | None, without: Sequence[str]) -> NextS
     flags = [word for name in found.plan.overrides for word in ("--override", name)]
     flags += [word for name in without for word in ("--without", name)]
     named = () if found.others and not run else (found.plan.undoes,)  # a finish of a named run deletes less
-    return ours(found.kind, *named, *flags)
+    return suggest_command(found.kind, *named, *flags)
 
 
 for _kind, _summary in COMMANDS.items():

@@ -17,7 +17,7 @@ _END_OF_9999_S = 253_402_300_799
 _NAMED = {"\n": "\\n", "\t": "\\t", "'": "\\'", "\\": "\\\\"}
 
 
-def size(size_bytes: float) -> str:
+def format_size(size_bytes: float) -> str:
     """Format a size: 1_288_490_188 -> `1.2 GiB`."""
     for unit in _UNITS[:-1]:
         if size_bytes < 1024:
@@ -26,7 +26,7 @@ def size(size_bytes: float) -> str:
     return f"{size_bytes:.1f} {_UNITS[-1]}"
 
 
-def duration(seconds: float) -> str:
+def format_duration(seconds: float) -> str:
     """Format a duration: 102.4 -> `1m42s`; `42s` below a minute, `10m` without seconds, `1h02m` from an hour on."""
     whole = max(0, round(seconds))
     if whole < 60:
@@ -36,12 +36,12 @@ def duration(seconds: float) -> str:
     return f"{whole // 3600}h{whole % 3600 // 60:02}m".removesuffix("00m")
 
 
-def at_utc(seconds: float) -> str:
+def format_utc(seconds: float) -> str:
     """Format a moment in seconds since 1970: `2026-11-22T03:10:07Z`. A later year than 9999 shows as 9999."""
     return datetime.fromtimestamp(max(0, min(seconds, _END_OF_9999_S)), UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
 
 
-def rate_of(text: str) -> float:
+def parse_rate(text: str) -> float:
     """Parse a rate in curl's units: `2.5M` -> 2_621_440.0 bytes a second; empty for no limit, 0. Raises UsageError."""
     if not text:
         return 0
@@ -52,7 +52,7 @@ def rate_of(text: str) -> float:
     return rate
 
 
-def seconds_of(text: str) -> int:
+def parse_seconds(text: str) -> int:
     """Parse a period: `90s`, `15m`, `12h`, `2d` -> seconds. Raises UsageError."""
     found = re.fullmatch(r"([0-9]{1,9})([smhd])", text)
     if not found:
@@ -60,12 +60,12 @@ def seconds_of(text: str) -> int:
     return int(found[1]) * {"s": 1, "m": 60, "h": 3600, "d": 86400}[found[2]]
 
 
-def count(number: int, noun: str) -> str:
+def pluralize(number: int, noun: str) -> str:
     """Format a count: `1 worker`, `2 workers`, `100,321 keys`."""
     return f"{number:,} {noun}{'' if number == 1 else 's'}"
 
 
-def listed(names: Sequence[str]) -> str:
+def join_names(names: Sequence[str]) -> str:
     """Join names with commas; of many names, the first ones and the number of the others."""
     if len(names) <= _MOST_NAMES:
         return ", ".join(names)
@@ -83,14 +83,14 @@ def with_advice(text: str, advice: str) -> str:
 
 
 @overload
-def whole_number(text: str) -> int: ...
+def to_int(text: str) -> int: ...
 
 
 @overload
-def whole_number(text: str, otherwise: T) -> int | T: ...
+def to_int(text: str, otherwise: T) -> int | T: ...
 
 
-def whole_number(text: str, otherwise: object = 0) -> object:
+def to_int(text: str, otherwise: object = 0) -> object:
     """Return the whole number that a host's text is, or ``otherwise``: a host may print anything."""
     found = text.strip()
     return int(found) if re.fullmatch(r"[0-9]{1,18}", found) else otherwise
@@ -100,17 +100,17 @@ def printable(text: str) -> str:
     """Return a host's own text as one line without control characters for the terminal."""
     if " " not in text and text.isprintable():
         return text
-    return harmless(" ".join(text.split()))
+    return strip_controls(" ".join(text.split()))
 
 
-def harmless(text: str) -> str:
+def strip_controls(text: str) -> str:
     """Return the text with its lines, without any other control character for the terminal."""
     if text.isprintable():
         return text
     return "".join(character if character.isprintable() or character == "\n" else "?" for character in text)
 
 
-def quoted(argv: Sequence[str]) -> str:
+def shell_line(argv: Sequence[str]) -> str:
     """Format a command as one line for a shell; unprintable text is written as in bash, $'...'."""
     return " ".join(shlex.quote(word) if word.isprintable() else _escaped(word) for word in argv)
 
@@ -124,12 +124,12 @@ def _bytes(character: str) -> str:
     return character if character.isprintable() else "".join(f"\\x{byte:02x}" for byte in character.encode())
 
 
-MOST = 10
+MAX_LISTED = 10
 """The largest number of items of a kind that are listed one by one."""
 
 
-def few(texts: Sequence[str]) -> tuple[str, ...]:
+def truncate_list(texts: Sequence[str]) -> tuple[str, ...]:
     """Return all texts; of more than ten, the first ones and the number of the others."""
-    if len(texts) <= MOST:
+    if len(texts) <= MAX_LISTED:
         return tuple(texts)
-    return (*texts[:MOST], f"and {len(texts) - MOST:,} more")
+    return (*texts[:MAX_LISTED], f"and {len(texts) - MAX_LISTED:,} more")

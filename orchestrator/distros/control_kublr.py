@@ -13,8 +13,8 @@ from dataclasses import replace
 
 from orchestrator.core.hosts.completion import runtime_unit
 from orchestrator.core.hosts.distro import Controllers
+from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.kubelet import CRI_RUNTIMES
-from orchestrator.core.hosts.view import MasterView
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.finding import Finding, block
 from orchestrator.core.model.header import Values
@@ -34,8 +34,8 @@ class ControlKublr:
     def values(self, host: Host) -> Values:
         return {"manifests": host.paths.manifests}
 
-    def read(self, host: Host, view: MasterView, facts: Mapping[str, str]) -> MasterView:
-        api = replace(read_api(view.pods), is_there=True)  # every master has one, whatever the vendor's pod starts
+    def read(self, host: Host, view: HostFacts, facts: Mapping[str, str]) -> HostFacts:
+        api = replace(read_api(view.pods), is_installed=True)  # every master has one, whatever the vendor's pod starts
         return replace(view, api=api, unfit=(*view.unfit, *unfit(host, view)))
 
     def stop_units(self, host: Host) -> tuple[tuple[str, ...], ...]:
@@ -51,24 +51,24 @@ class ControlKublr:
     def ender(self, host: Host) -> str:
         return common.service(host.units.kubelet)
 
-    def manifests(self, view: MasterView) -> tuple[str, ...]:
+    def manifests(self, view: HostFacts) -> tuple[str, ...]:
         return ()  # the manifests stay: kubelet is down
 
-    def files(self, host: Host, view: MasterView) -> tuple[str, ...]:
+    def files(self, host: Host, view: HostFacts) -> tuple[str, ...]:
         units = host_files.of_units(host, common.service(host.units.kublr))
         return (AGENT, *units, *host_files.of_kubelet(host, common.service(host.units.kubelet)))
 
-    def start_api(self, host: Host, view: MasterView, run: str) -> None:
+    def start_api(self, host: Host, view: HostFacts, run: str) -> None:
         return None
 
-    def start_controllers(self, host: Host, view: MasterView, run: str) -> None:
+    def start_controllers(self, host: Host, view: HostFacts, run: str) -> None:
         return None
 
-    def controllers(self, host: Host, view: MasterView) -> Controllers:
+    def controllers(self, host: Host, view: HostFacts) -> Controllers:
         return common.controller_pods(view)
 
 
-def unfit(host: Host, view: MasterView) -> Iterator[Finding]:
+def unfit(host: Host, view: HostFacts) -> Iterator[Finding]:
     """Find why the run could not stop Kublr's services and the containers of the control plane."""
     runtime = runtime_unit(host, view)
     if view.kubelet.running_on and not view.kubelet.runtime:
@@ -79,7 +79,7 @@ def unfit(host: Host, view: MasterView) -> Iterator[Finding]:
     yield from common.missing_units(host, view, common.service(host.units.kublr), common.service(host.units.kubelet))
 
 
-def _docker_unfit(host: Host, view: MasterView, runtime: str) -> Iterator[Finding]:
+def _docker_unfit(host: Host, view: HostFacts, runtime: str) -> Iterator[Finding]:
     state = view.machine.units.get(f"{runtime}.service", "not-found")
     if state == "masked":
         yield from common.missing_units(host, view, f"{runtime}.service")

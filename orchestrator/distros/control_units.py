@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from orchestrator.core.hosts.distro import Controllers
-from orchestrator.core.hosts.view import MasterView
+from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.inventory import Host, Role
 from orchestrator.core.model.call import Exec
 from orchestrator.core.model.finding import Finding, block
@@ -26,12 +26,12 @@ class ControlUnits:
     def values(self, host: Host) -> Values:
         return {"api_unit": common.service(host.units.api_server)}
 
-    def read(self, host: Host, view: MasterView, facts: Mapping[str, str]) -> MasterView:
+    def read(self, host: Host, view: HostFacts, facts: Mapping[str, str]) -> HostFacts:
         service = read_service("api", facts)
         argv, words, unit = service.argv, flags(service.argv), common.service(host.units.api_server)
         server = common.with_port(api_server(words), dict(words).get("secure-port", ""))
         missing = common.missing_units(host, view, unit) if host.role is Role.API else ()
-        api = replace(server, is_there=common.is_there(view, unit))
+        api = replace(server, is_installed=common.is_there(view, unit))
         named = (*view.named, *service.files, *host_files.named_by(words))
         return replace(view, api=api, named=named, faults=(*view.faults, *missing, *_is_another(host, unit, argv)))
 
@@ -44,21 +44,21 @@ class ControlUnits:
     def ender(self, host: Host) -> str:
         return ""
 
-    def manifests(self, view: MasterView) -> tuple[str, ...]:
+    def manifests(self, view: HostFacts) -> tuple[str, ...]:
         return ()
 
-    def files(self, host: Host, view: MasterView) -> tuple[str, ...]:
+    def files(self, host: Host, view: HostFacts) -> tuple[str, ...]:
         units = host_files.of_units(host, common.service(host.units.api_server), *_controllers(host))
         return (*view.named, *units, *host_files.of_kubelet(host, common.service(host.units.kubelet)))
 
-    def start_api(self, host: Host, view: MasterView, run: str) -> Exec | None:
-        return common.start(common.service(host.units.api_server)) if view.api.is_there else None
+    def start_api(self, host: Host, view: HostFacts, run: str) -> Exec | None:
+        return common.start(common.service(host.units.api_server)) if view.api.is_installed else None
 
-    def start_controllers(self, host: Host, view: MasterView, run: str) -> Exec | None:
+    def start_controllers(self, host: Host, view: HostFacts, run: str) -> Exec | None:
         present = [unit for unit in _controllers(host) if common.is_there(view, unit)]
         return common.start(*present) if present else None
 
-    def controllers(self, host: Host, view: MasterView) -> Controllers:
+    def controllers(self, host: Host, view: HostFacts) -> Controllers:
         return Controllers(units=tuple(unit for unit in _controllers(host) if common.is_there(view, unit)))
 
 

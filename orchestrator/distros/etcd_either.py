@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import replace
 
+from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.static_pods import Part, files_of
-from orchestrator.core.hosts.view import MasterView
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.call import Exec
 from orchestrator.core.model.header import Values
@@ -27,7 +27,7 @@ class EtcdEither(WithoutAgent):
     def values(self, host: Host) -> Values:
         return {**self.pod.values(host), **self.unit.values(host)}
 
-    def read(self, host: Host, view: MasterView, facts: Mapping[str, str]) -> MasterView:
+    def read(self, host: Host, view: HostFacts, facts: Mapping[str, str]) -> HostFacts:
         unit, files = common.service(host.units.etcd), files_of(view.pods, Part.ETCD)
         if not common.is_there(view, unit) and not files:
             what = f"no file in {host.paths.manifests} runs etcd, and there is no unit {unit}"
@@ -43,13 +43,13 @@ class EtcdEither(WithoutAgent):
     def units(self, host: Host) -> tuple[tuple[str, ...], ...]:
         return self.unit.units(host)  # a run leaves out units that do not exist
 
-    def manifests(self, view: MasterView) -> tuple[str, ...]:
+    def manifests(self, view: HostFacts) -> tuple[str, ...]:
         return self.pod.manifests(view)
 
-    def files(self, host: Host, view: MasterView) -> tuple[str, ...]:
+    def files(self, host: Host, view: HostFacts) -> tuple[str, ...]:
         return self.unit.files(host, view)  # certificates, and what a unit names if there is one
 
-    def start(self, host: Host, view: MasterView) -> Exec:
+    def start(self, host: Host, view: HostFacts) -> Exec:
         """Start kubelet too, if there is one: without the API server's manifest it has booted before it is needed."""
         units = (common.service(host.units.etcd), common.service(host.units.kubelet))
         return common.start(*(unit for unit in units if common.is_there(view, unit)))

@@ -11,8 +11,8 @@ from dataclasses import replace
 from typing import Any
 
 from orchestrator.core import timeouts
+from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.open_parts import give_to_root, parse_open_parts
-from orchestrator.core.hosts.view import MasterView
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.call import Exec, Script
 from orchestrator.core.model.finding import Finding, block
@@ -32,7 +32,7 @@ class EtcdKublr:
     def values(self, host: Host) -> Values:
         return {"manifests": host.paths.manifests, "agent": host.paths.kublr}
 
-    def read(self, host: Host, view: MasterView, facts: Mapping[str, str]) -> MasterView:
+    def read(self, host: Host, view: HostFacts, facts: Mapping[str, str]) -> HostFacts:
         view = read_member(host, view, facts)
         if view.member.config is None:
             return view
@@ -44,23 +44,23 @@ class EtcdKublr:
     def units(self, host: Host) -> tuple[tuple[str, ...], ...]:
         return ()  # etcd is a pod
 
-    def manifests(self, view: MasterView) -> tuple[str, ...]:
+    def manifests(self, view: HostFacts) -> tuple[str, ...]:
         return ()  # the manifests stay: kubelet is down
 
-    def files(self, host: Host, view: MasterView) -> tuple[str, ...]:
+    def files(self, host: Host, view: HostFacts) -> tuple[str, ...]:
         return host_files.of_member(view)
 
-    def start(self, host: Host, view: MasterView) -> Exec:
+    def start(self, host: Host, view: HostFacts) -> Exec:
         # "no need to manually start" kubelet and Docker: the agent does that.
         return common.start(common.service(host.units.kublr))
 
     def specification(self, host: Host) -> Script | None:
         return Script(file="backup/specification.sh", values={"agent": host.paths.kublr}, timeout_s=timeouts.LOOK_S)
 
-    def take_snapshot(self, host: Host, view: MasterView) -> Script:
+    def take_snapshot(self, host: Host, view: HostFacts) -> Script:
         return Script(file="safeguard/take.sh", values={"agent": host.paths.kublr}, timeout_s=timeouts.BACKUP_S)
 
-    def schedule(self, host: Host, view: MasterView, snapshot: str, sha256: str) -> Script:
+    def schedule(self, host: Host, view: HostFacts, snapshot: str, sha256: str) -> Script:
         assert view.member.config is not None
         return Script(
             file="commit/schedule.sh",
@@ -74,7 +74,7 @@ class EtcdKublr:
             timeout_s=timeouts.COPY_S,
         )
 
-    def replace_member(self, view: MasterView) -> tuple[str, Script]:
+    def replace_member(self, view: HostFacts) -> tuple[str, Script]:
         assert view.member.config is not None
         data = view.member.config.data
         title = f"write `reinitialize` to {data}/command, and wait until the pod has carried it out"

@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import replace
 
+from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.static_pods import Part, files_of
-from orchestrator.core.hosts.view import MasterView
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.call import Exec
 from orchestrator.core.model.header import Values
@@ -25,7 +25,7 @@ class EtcdPod(WithoutAgent):
     def values(self, host: Host) -> Values:
         return {"manifests": host.paths.manifests}
 
-    def read(self, host: Host, view: MasterView, facts: Mapping[str, str]) -> MasterView:
+    def read(self, host: Host, view: HostFacts, facts: Mapping[str, str]) -> HostFacts:
         view = read_member(host, view, facts, volume=None)
         config = view.member.config
         if config is None:
@@ -36,11 +36,11 @@ class EtcdPod(WithoutAgent):
     def units(self, host: Host) -> tuple[tuple[str, ...], ...]:
         return ()
 
-    def manifests(self, view: MasterView) -> tuple[str, ...]:
+    def manifests(self, view: HostFacts) -> tuple[str, ...]:
         return files_of(view.pods, Part.ETCD)
 
-    def files(self, host: Host, view: MasterView) -> tuple[str, ...]:
+    def files(self, host: Host, view: HostFacts) -> tuple[str, ...]:
         return (*host_files.of_member(view), *view.named)
 
-    def start(self, host: Host, view: MasterView) -> Exec:
+    def start(self, host: Host, view: HostFacts) -> Exec:
         return common.start(common.service(host.units.kubelet))

@@ -13,7 +13,7 @@ from collections.abc import Mapping
 from dataclasses import asdict, replace
 
 from orchestrator.core.hosts.etcd_config import EtcdConfig
-from orchestrator.core.hosts.view import MasterView, MemberView
+from orchestrator.core.hosts.host_facts import HostFacts, MemberFacts
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.call import Exec
 from orchestrator.core.model.header import Values
@@ -49,7 +49,7 @@ class EtcdUnit(WithoutAgent):
     def values(self, host: Host) -> Values:
         return {"etcd_unit": common.service(host.units.etcd)}
 
-    def read(self, host: Host, view: MasterView, facts: Mapping[str, str]) -> MasterView:
+    def read(self, host: Host, view: HostFacts, facts: Mapping[str, str]) -> HostFacts:
         unit = common.service(host.units.etcd)
         if missing := common.missing_units(host, view, unit):
             return replace(view, faults=(*view.faults, *missing))
@@ -66,7 +66,7 @@ class EtcdUnit(WithoutAgent):
         bound = [asdict(service), asdict(read_service("api", facts)), *texts, parts]
         return replace(
             view,
-            member=MemberView(
+            member=MemberFacts(
                 config=etcd,
                 manifest_sha256=hashlib.sha256(json.dumps(bound, sort_keys=True).encode()).hexdigest(),
             ),
@@ -75,13 +75,13 @@ class EtcdUnit(WithoutAgent):
     def units(self, host: Host) -> tuple[tuple[str, ...], ...]:
         return ((common.service(host.units.etcd),),)
 
-    def manifests(self, view: MasterView) -> tuple[str, ...]:
+    def manifests(self, view: HostFacts) -> tuple[str, ...]:
         return ()  # when a unit is stopped, its process has ended
 
-    def files(self, host: Host, view: MasterView) -> tuple[str, ...]:
+    def files(self, host: Host, view: HostFacts) -> tuple[str, ...]:
         return (*host_files.of_member(view), *view.named, *host_files.of_units(host, common.service(host.units.etcd)))
 
-    def start(self, host: Host, view: MasterView) -> Exec:
+    def start(self, host: Host, view: HostFacts) -> Exec:
         return common.start(common.service(host.units.etcd))
 
 

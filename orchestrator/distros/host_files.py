@@ -9,7 +9,7 @@ import posixpath
 import re
 from collections.abc import Iterable, Iterator
 
-from orchestrator.core.hosts.view import MasterView
+from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.distros.settings import Words
 
@@ -40,7 +40,7 @@ def of_kubelet(host: Host, unit: str) -> tuple[str, ...]:
     return (KUBERNETES, above, *(f"{KUBELET}/{name}" for name in _OF_KUBELET), *defaults, *of_units(host, unit))
 
 
-def of_member(view: MasterView) -> tuple[str, ...]:
+def of_member(view: HostFacts) -> tuple[str, ...]:
     """The certificates and keys of the member."""
     etcd = view.member.config
     all_tls = (etcd.peer_tls, etcd.client_tls, *etcd.server_files) if etcd else ()
@@ -52,7 +52,7 @@ def named_by(words: Words) -> tuple[str, ...]:
     return tuple(value for name, value in words if value.startswith("/") and name.endswith(READ))
 
 
-def together(paths: Iterable[str], view: MasterView) -> tuple[str, ...]:
+def together(paths: Iterable[str], view: HostFacts) -> tuple[str, ...]:
     """Files and folders, none within another. The folder of a file comes along if it is the cluster's own: the key of a
     certificate authority is there, and no flag names it."""
     found = sorted(
@@ -61,7 +61,7 @@ def together(paths: Iterable[str], view: MasterView) -> tuple[str, ...]:
     return tuple(path for path in found if not any(path.startswith(f"{other}/") for other in found))
 
 
-def _with_folder(path: str, view: MasterView) -> Iterator[str]:
+def _with_folder(path: str, view: HostFacts) -> Iterator[str]:
     yield path
     folder, etcd = posixpath.dirname(path), view.member.config
     data = (KUBELET, *((etcd.data, etcd.member_path, etcd.wal_dir) if etcd else ()))

@@ -10,8 +10,8 @@ from collections.abc import Iterable, Mapping
 from dataclasses import replace
 
 from orchestrator.core.hosts.etcd_config import EtcdConfig
+from orchestrator.core.hosts.host_facts import ApiServerFacts, HostFacts, MemberFacts
 from orchestrator.core.hosts.static_pods import Part, StaticPod
-from orchestrator.core.hosts.view import ApiServer, MasterView, MemberView
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.distros.common import fault, with_port
 from orchestrator.distros.pod import Container, ManifestError, Pod, parse_pod
@@ -19,7 +19,7 @@ from orchestrator.distros.settings import READ, api_server, certificates_in, dat
 from orchestrator.distros.static_pods import configurations, manifests
 
 
-def read_member(host: Host, view: MasterView, facts: Mapping[str, str], *, volume: str | None = "data") -> MasterView:
+def read_member(host: Host, view: HostFacts, facts: Mapping[str, str], *, volume: str | None = "data") -> HostFacts:
     """The view with the member that a static pod runs. What cannot be read is among the view's faults. ``volume`` is as
     for ``parse_manifest``."""
     if any(fault.name == "etcd-ambiguous" for fault in view.faults):
@@ -39,7 +39,7 @@ def read_member(host: Host, view: MasterView, facts: Mapping[str, str], *, volum
     # A plan names the files that it moves: it is valid only while these are the same.
     bound = [text, sorted((pod.file, pod.part) for pod in view.pods if pod.part), *sorted(files.items())]
     sha256 = hashlib.sha256(json.dumps(bound).encode()).hexdigest()
-    return replace(view, named=(*view.named, *files), member=MemberView(config=config, manifest_sha256=sha256))
+    return replace(view, named=(*view.named, *files), member=MemberFacts(config=config, manifest_sha256=sha256))
 
 
 def parse_manifest(
@@ -100,9 +100,9 @@ def _settings(container: Container, files: Mapping[str, str], path: str) -> dict
     return settings
 
 
-def read_api(pods: Iterable[StaticPod]) -> ApiServer:
+def read_api(pods: Iterable[StaticPod]) -> ApiServerFacts:
     """The API server among the static pods: its port, and the settings that all masters must share."""
     server = next((pod for pod in pods if pod.part is Part.API_SERVER), None)
     if server is None:
-        return ApiServer(is_there=False)
+        return ApiServerFacts(is_installed=False)
     return with_port(api_server(server.flags), dict(server.flags).get("secure-port", ""))

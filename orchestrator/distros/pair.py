@@ -12,9 +12,10 @@ from types import MappingProxyType
 from typing import Protocol
 
 from orchestrator.core import timeouts
+from orchestrator.core.hosts import parse_host
 from orchestrator.core.hosts.distro import Controllers
+from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.kubelet import CRI_RUNTIMES, DOCKER
-from orchestrator.core.hosts.view import MasterView
 from orchestrator.core.inventory.inventory import Host, Role
 from orchestrator.core.model.call import Exec, Script
 from orchestrator.core.model.header import Values
@@ -35,7 +36,7 @@ class EtcdPart(Protocol):
         """Return the values that `observe/host.sh` needs to find this master's etcd."""
         ...
 
-    def read(self, host: Host, view: MasterView, facts: Mapping[str, str]) -> MasterView:
+    def read(self, host: Host, view: HostFacts, facts: Mapping[str, str]) -> HostFacts:
         """Add the member to the view; add what cannot be read to the view's faults."""
         ...
 
@@ -43,15 +44,15 @@ class EtcdPart(Protocol):
         """Return the units to stop and hold for etcd alone."""
         ...
 
-    def manifests(self, view: MasterView) -> tuple[str, ...]:
+    def manifests(self, view: HostFacts) -> tuple[str, ...]:
         """Return the files of its static pods that the run moves away and back."""
         ...
 
-    def files(self, host: Host, view: MasterView) -> tuple[str, ...]:
+    def files(self, host: Host, view: HostFacts) -> tuple[str, ...]:
         """Return the paths of its configuration, certificates and keys; some may be missing."""
         ...
 
-    def start(self, host: Host, view: MasterView) -> Exec:
+    def start(self, host: Host, view: HostFacts) -> Exec:
         """Start etcd, or the unit that starts everything else; return before it is up."""
         ...
 
@@ -59,15 +60,15 @@ class EtcdPart(Protocol):
         """Print the cluster's specification as a vendor's agent has it; None without one. It may have secrets."""
         ...
 
-    def take_snapshot(self, host: Host, view: MasterView) -> Script:
+    def take_snapshot(self, host: Host, view: HostFacts) -> Script:
         """Take a safety snapshot from a member that still answers."""
         ...
 
-    def schedule(self, host: Host, view: MasterView, snapshot: str, sha256: str) -> Script:
+    def schedule(self, host: Host, view: HostFacts, snapshot: str, sha256: str) -> Script:
         """Make the vendor's agent restore at the next start of etcd."""
         ...
 
-    def replace_member(self, view: MasterView) -> tuple[str, Script]:
+    def replace_member(self, view: HostFacts) -> tuple[str, Script]:
         """Make the vendor's agent discard this member and join it again."""
         ...
 
@@ -85,7 +86,7 @@ class ControlPart(Protocol):
         """Return the values that `observe/host.sh` needs to find this host's API server."""
         ...
 
-    def read(self, host: Host, view: MasterView, facts: Mapping[str, str]) -> MasterView:
+    def read(self, host: Host, view: HostFacts, facts: Mapping[str, str]) -> HostFacts:
         """Add the API server to the view; add what is missing to the view's ``faults`` or ``unfit``."""
         ...
 
@@ -101,23 +102,23 @@ class ControlPart(Protocol):
         """Return the unit that ends the containers of static pods; empty if there is none."""
         ...
 
-    def manifests(self, view: MasterView) -> tuple[str, ...]:
+    def manifests(self, view: HostFacts) -> tuple[str, ...]:
         """Return the files of its static pods that the run moves away and back."""
         ...
 
-    def files(self, host: Host, view: MasterView) -> tuple[str, ...]:
+    def files(self, host: Host, view: HostFacts) -> tuple[str, ...]:
         """Return the paths of its configuration, certificates and keys; some may be missing."""
         ...
 
-    def start_api(self, host: Host, view: MasterView, run: str) -> Exec | Script | None:
+    def start_api(self, host: Host, view: HostFacts, run: str) -> Exec | Script | None:
         """Start the API server; None if it starts together with etcd."""
         ...
 
-    def start_controllers(self, host: Host, view: MasterView, run: str) -> Exec | Script | None:
+    def start_controllers(self, host: Host, view: HostFacts, run: str) -> Exec | Script | None:
         """Start controller-manager and scheduler; None if they start together with etcd."""
         ...
 
-    def controllers(self, host: Host, view: MasterView) -> Controllers:
+    def controllers(self, host: Host, view: HostFacts) -> Controllers:
         """Return how the host runs controller-manager and scheduler."""
         ...
 
@@ -156,8 +157,8 @@ class Pair:
         values = {**basics, **etcd, **control, "units": units}
         return Script(file="observe/host.sh", values=values, timeout_s=timeouts.LOOK_S)
 
-    def read_host(self, host: Host, facts: dict[str, str], clock_offset_s: float) -> MasterView:
-        view = common.read_basics(host, facts, clock_offset_s)
+    def read_host(self, host: Host, facts: dict[str, str], clock_offset_s: float) -> HostFacts:
+        view = parse_host.read_basics(host, facts, clock_offset_s)
         if host.role is Role.WORKER:
             return replace(view, restart_ends_pods=self.restart_ends_pods)
         pods, findings = read_pods(host, facts)
@@ -165,11 +166,11 @@ class Pair:
         view = self.control.read(host, view, facts)
         return self.etcd.read(host, view, facts) if host.role in MEMBER_ROLES else view
 
-    def look_at_volume(self, host: Host, view: MasterView) -> Script | None:
+    def look_at_volume(self, host: Host, view: HostFacts) -> Script | None:
         return common.look_at_volume(host, view)
 
-    def read_volume(self, view: MasterView, facts: dict[str, str]) -> MasterView:
-        return common.read_volume(view, facts)
+    def read_volume(self, view: HostFacts, facts: dict[str, str]) -> HostFacts:
+        return parse_host.read_volume(view, facts)
 
     def stop_units(self, host: Host) -> tuple[tuple[str, ...], ...]:
         return self.control.stop_units(host)
@@ -178,45 +179,45 @@ class Pair:
         etcd = self.etcd.units(host) if host.role in MEMBER_ROLES else ()
         return (*etcd, *self.control.down_units(host))
 
-    def withdraw_api(self, host: Host, view: MasterView, run: str) -> Script | None:
+    def withdraw_api(self, host: Host, view: HostFacts, run: str) -> Script | None:
         files = self.control.manifests(view)
         return common.move("stop/pods.sh", host, run, *files) if files else None
 
-    def withdraw_etcd(self, host: Host, view: MasterView, run: str) -> Script | None:
+    def withdraw_etcd(self, host: Host, view: HostFacts, run: str) -> Script | None:
         files = self.etcd.manifests(view)
         return common.move("down/pods.sh", host, run, *files) if files else None
 
     def ender(self, host: Host) -> str:
         return self.control.ender(host)
 
-    def admit(self, host: Host, view: MasterView, run: str) -> Script | None:
+    def admit(self, host: Host, view: HostFacts, run: str) -> Script | None:
         files = self.etcd.manifests(view)
         return common.move("start/admit.sh", host, run, *files) if files else None
 
-    def files(self, host: Host, view: MasterView) -> tuple[str, ...]:
+    def files(self, host: Host, view: HostFacts) -> tuple[str, ...]:
         etcd = self.etcd.files(host, view) if host.role in MEMBER_ROLES else ()
         return together((*etcd, *self.control.files(host, view)), view)
 
     def specification(self, host: Host) -> Script | None:
         return self.etcd.specification(host)
 
-    def take_snapshot(self, host: Host, view: MasterView) -> Script:
+    def take_snapshot(self, host: Host, view: HostFacts) -> Script:
         return self.etcd.take_snapshot(host, view)
 
-    def schedule(self, host: Host, view: MasterView, snapshot: str, sha256: str) -> Script:
+    def schedule(self, host: Host, view: HostFacts, snapshot: str, sha256: str) -> Script:
         return self.etcd.schedule(host, view, snapshot, sha256)
 
-    def replace_member(self, view: MasterView) -> tuple[str, Script]:
+    def replace_member(self, view: HostFacts) -> tuple[str, Script]:
         return self.etcd.replace_member(view)
 
-    def start(self, host: Host, view: MasterView) -> Exec:
+    def start(self, host: Host, view: HostFacts) -> Exec:
         return self.etcd.start(host, view)
 
-    def start_api(self, host: Host, view: MasterView, run: str) -> Exec | Script | None:
+    def start_api(self, host: Host, view: HostFacts, run: str) -> Exec | Script | None:
         return self.control.start_api(host, view, run)
 
-    def start_controllers(self, host: Host, view: MasterView, run: str) -> Exec | Script | None:
+    def start_controllers(self, host: Host, view: HostFacts, run: str) -> Exec | Script | None:
         return self.control.start_controllers(host, view, run)
 
-    def controllers(self, host: Host, view: MasterView) -> Controllers:
+    def controllers(self, host: Host, view: HostFacts) -> Controllers:
         return self.control.controllers(host, view)

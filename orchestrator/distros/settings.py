@@ -15,9 +15,9 @@ from typing import Any
 from urllib.parse import urlsplit
 
 from orchestrator.core.hosts.etcd_config import NO_QUOTA_BYTES, QUOTA_BYTES, EtcdConfig, Tls
+from orchestrator.core.hosts.host_facts import ApiServerFacts
 from orchestrator.core.hosts.network import is_address, ports_in
-from orchestrator.core.hosts.view import ApiServer
-from orchestrator.core.text import whole_number
+from orchestrator.core.text import to_int
 from orchestrator.distros.host_yaml import read_documents
 
 _SHARED = (
@@ -126,7 +126,7 @@ def etcd_config(
     )
 
 
-def api_server(words: Words, on_host: Callable[[str], str] = str) -> ApiServer:
+def api_server(words: Words, on_host: Callable[[str], str] = str) -> ApiServerFacts:
     """Read from an API server's command line the settings that all masters must share.
 
     Source: Kubernetes, command line reference of kube-apiserver.
@@ -139,7 +139,7 @@ def api_server(words: Words, on_host: Callable[[str], str] = str) -> ApiServer:
         return tuple(part for name, value in words if name == flag for part in value.split(",") if part)
 
     bound = dict(words).get("bind-address", "")
-    return ApiServer(
+    return ApiServerFacts(
         address=bound if is_address(bound) and bound not in _EVERYWHERE else "",
         client_ca="".join(paths("client-ca-file")[-1:]),
         service_account_keys=tuple(
@@ -225,7 +225,7 @@ def _checks_peers(settings: Mapping[str, str]) -> bool:
 
 def _quota(text: str) -> int:
     """Read the quota: 0 means etcd's own, and a negative one that there is none (etcd 3.6, server/storage/quota.go)."""
-    return NO_QUOTA_BYTES if text.startswith("-") else whole_number(text) or QUOTA_BYTES
+    return NO_QUOTA_BYTES if text.startswith("-") else to_int(text) or QUOTA_BYTES
 
 
 def _tls(settings: Mapping[str, str], prefix: str, certificate: Callable[[str], str], *, as_client: bool) -> Tls:

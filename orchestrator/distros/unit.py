@@ -12,7 +12,7 @@ import shlex
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
-from orchestrator.core.text import whole_number
+from orchestrator.core.text import to_int
 from orchestrator.distros.command import Expansions, behind_shell
 
 PROPERTIES = ("ExecStart", "Environment", "EnvironmentFiles", "User", "WorkingDirectory", "RootDirectory")
@@ -56,7 +56,7 @@ def parse_service(properties: str, files: Sequence[str]) -> Service:
     for text in files:  # "Settings from these files override settings made with Environment="; the later file wins
         environment.update(parse_environment_file(text))
     # a(sasbttttuii): number of commands; the first one's program, number of words, words; then its last run
-    count = whole_number(start[2]) if len(start) > 2 else 0
+    count = to_int(start[2]) if len(start) > 2 else 0
     expansions = Expansions()
     argv = tuple(word for raw in start[3 : 3 + count] for word in _expanded(raw, environment, expansions))
     user, folder, root = ("".join(values.get(name, [])[:1]) for name in PROPERTIES[3:])
@@ -67,7 +67,7 @@ def parse_service(properties: str, files: Sequence[str]) -> Service:
 def read_service(name: str, facts: Mapping[str, str]) -> Service:
     """Read the service that `templates/host/lib/unit_facts.sh` printed under this name."""
     prefix = f"{name}_environment_"
-    numbers = sorted(whole_number(fact.removeprefix(prefix)) for fact in facts if fact.startswith(prefix))
+    numbers = sorted(to_int(fact.removeprefix(prefix)) for fact in facts if fact.startswith(prefix))
     files = [facts.get(f"{name}_environment_{number}", "") for number in numbers]
     return parse_service(facts.get(f"{name}_unit", ""), files)
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from orchestrator.core.hosts.view import MasterView
+from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.call import Script
 from orchestrator.distros import common
@@ -16,11 +16,11 @@ class WithoutAgent:
     def specification(self, host: Host) -> Script | None:
         return None
 
-    def take_snapshot(self, host: Host, view: MasterView) -> Script:
+    def take_snapshot(self, host: Host, view: HostFacts) -> Script:
         return common.save(view)
 
-    def schedule(self, host: Host, view: MasterView, snapshot: str, sha256: str) -> Script:
+    def schedule(self, host: Host, view: HostFacts, snapshot: str, sha256: str) -> Script:
         raise NotImplementedError("no agent that restores")
 
-    def replace_member(self, view: MasterView) -> tuple[str, Script]:
+    def replace_member(self, view: HostFacts) -> tuple[str, Script]:
         raise NotImplementedError("no agent that rejoins a member")

@@ -10,37 +10,37 @@ import asyncio
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 
-from orchestrator.core.model.outcome import Answer, Ended, Verdict
+from orchestrator.core.model.outcome import ActionResult, Answer, ProbeVerdict
 from orchestrator.core.model.plan import Order, Pause, Phase, Plan, Probe, Push, Step
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.runs.late import ask_others, can_wait, missed_phases, next_phase, with_late_advice, without_late
 from orchestrator.core.runs.markers import Records
 from orchestrator.core.runs.phases import GIVE_BACK, give_back_steps, waits_for_operator
 from orchestrator.core.runs.progress import (
+    barrier_error,
     batches,
     by_host,
     failure_of,
     failure_of_workers,
     resume,
     rounds,
-    shut,
 )
 from orchestrator.core.runs.result import Result, StepEnd
 from orchestrator.core.runs.status import forgotten
 from orchestrator.core.runs.way_out import barrier_is_stuck, steps_are_stuck, with_way_out
 from orchestrator.core.text import one_per_line
-from orchestrator.engine.acting import Acting
+from orchestrator.engine.actions import ActionRunner
 from orchestrator.engine.fence import Fence
 from orchestrator.engine.hooks import Hooks
-from orchestrator.engine.late import Late
-from orchestrator.engine.looks import Looks
+from orchestrator.engine.probes import Prober
 from orchestrator.engine.recorder import ResultRecorder
 from orchestrator.engine.side_by_side import side_by_side
 from orchestrator.engine.steps import StepRunner
 from orchestrator.engine.stop import Stop
+from orchestrator.engine.stragglers import Stragglers
 from orchestrator.engine.transfer import Transfers
 from orchestrator.errors import HaltedError, InterruptedRunError, LockedError, OrchestratorError
-from orchestrator.ports import Clock, Journal, Remote, Reporter, Source
+from orchestrator.ports import Clock, Journal, PushSource, Remote, Reporter
 
 
 @dataclass(slots=True)
@@ -56,27 +56,27 @@ class Coordinator:
     clock: Clock
     journal: Journal
     reporter: Reporter
-    plan_source: Source
-    open_source: Callable[[Push], Awaitable[Source]]
+    plan_source: PushSource
+    open_source: Callable[[Push], Awaitable[PushSource]]
     ask: Callable[[Pause], Awaitable[bool]]
     hooks: Hooks
     transfers: Transfers | None = None
     late: frozenset[str] = frozenset()
     stop: Stop = field(default_factory=Stop)
     result: Result = field(default_factory=Result)
-    _looks: Looks = field(init=False)
+    _looks: Prober = field(init=False)
     _fence: Fence = field(init=False)
-    _late: Late = field(init=False)
-    _acting: Acting = field(init=False)
+    _late: Stragglers = field(init=False)
+    _acting: ActionRunner = field(init=False)
     _runner: StepRunner = field(init=False)
     _recorder: ResultRecorder = field(init=False)
     _opened_at_s: dict[PhaseName, float] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
-        self._looks = Looks(self.plan, self.remotes, self.clock, self.stop)
+        self._looks = Prober(self.plan, self.remotes, self.clock, self.stop)
         self._fence = Fence(self.plan, self.attempt, self.remotes)
-        self._late = Late(self.plan, self.attempt, self.remotes, self.reporter, self.clock, self.late)
-        self._acting = Acting(
+        self._late = Stragglers(self.plan, self.attempt, self.remotes, self.reporter, self.clock, self.late)
+        self._acting = ActionRunner(
             plan=self.plan,
             attempt=self.attempt,
             remotes=self.remotes,
@@ -119,7 +119,7 @@ class Coordinator:
         # An undo continues from the state of another run.
         self._runner.time_has_passed = bool(any(records.values()) or self.plan.undoes)
         for host in {step.host for phase in self.plan.phases for step in phase.steps} & self.remotes.keys():
-            self.remotes[host].get_ready()
+            self.remotes[host].warm_up()
         await self._late.record()
         missed = missed_phases(self.plan, records)
         await self._phases(phase for phase in missed if without_late(phase, self._late.hosts).steps)
@@ -138,7 +138,7 @@ class Coordinator:
             for host, path in zip(masters, paths, strict=True)
         ]
         for host, outcome in zip(masters, await asyncio.gather(*pushes), strict=True):
-            if outcome.ended is not Ended.DONE:
+            if outcome.result is not ActionResult.DONE:
                 text = f"claim: {host.name}: cannot write the plan: {outcome.detail}"
                 raise HaltedError(text, resume(self.plan.run))
 
@@ -163,7 +163,7 @@ class Coordinator:
                 reasons = [f"{host}: {reason}" for host, reason in verdict.reasons.items()]
                 text = one_per_line(f"{phase.name}: the result of earlier phases has changed", reasons)
                 error = HaltedError(text, resume(self.plan.run))
-                raise error if verdict.silent else with_way_out(error, self.plan, phase.name)
+                raise error if verdict.unreachable else with_way_out(error, self.plan, phase.name)
         began_s = self.clock.monotonic()
         if phase.order is Order.ROLLING:
             await self._roll(phase)
@@ -239,12 +239,12 @@ class Coordinator:
     async def _give_back(self, failed: Phase, hosts: Sequence[str]) -> None:
         """Release the hosts that this attempt has claimed, if it could not claim all of them."""
         for step in give_back_steps(self.plan, failed, hosts):
-            await self.remotes[step.host].act(GIVE_BACK, self.attempt, self._acting.command(step))
+            await self.remotes[step.host].run_action(GIVE_BACK, self.attempt, self._acting.command(step))
 
     async def _barrier(self, phase: Phase, barrier: Probe) -> None:
         dwells_from: list[float] = []
 
-        def wait(seen: Verdict) -> None:
+        def wait(seen: ProbeVerdict) -> None:
             if seen.answer is Answer.YES:
                 dwells_from.append(self.clock.monotonic())
             self.reporter.waiting(phase.name, seen.reasons)
@@ -254,13 +254,15 @@ class Coordinator:
         while verdict is None:
             probe = ask_others(barrier, self._late.hosts)
             hosts = {look.host for look in probe.looks}
-            verdict = await self._late.outwait(phase, hosts, self._looks.poll(probe, wait, since))
+            verdict = await self._late.wait_or_skip_stragglers(phase, hosts, self._looks.poll(probe, wait, since))
         self._log("barrier", phase=phase.name, answer=verdict.answer, reasons=verdict.reasons)
         now = self._opened_at_s[phase.name] = self.clock.monotonic()
         self.result.dwell_s += now - min(dwells_from, default=now)
         self._check_stop()
         if verdict.answer is not Answer.YES:
-            error = self._with_late_advice(shut(phase.name, verdict, self.plan.run), phase, verdict.silent)
+            error = self._with_late_advice(
+                barrier_error(phase.name, verdict, self.plan.run), phase, verdict.unreachable
+            )
             is_stuck = barrier_is_stuck(self.plan, phase, verdict, self._fence.records)
             raise with_way_out(error, self.plan, phase.name) if is_stuck else error
         self._recorder.barrier_opened(phase, verdict, now)

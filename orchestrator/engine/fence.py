@@ -7,13 +7,13 @@ import contextlib
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 
-from orchestrator.core.model.outcome import ActRecord
+from orchestrator.core.model.outcome import ActionRecord
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.runs.markers import fenced, is_later
 from orchestrator.core.runs.progress import resume
 from orchestrator.core.timeouts import FENCE_LOOK_S, SETTLE_WAIT_S
 from orchestrator.engine.host_file import read_newest_attempt
-from orchestrator.errors import HaltedError, LockedError, OrchestratorError, UnreachableError, ours
+from orchestrator.errors import HaltedError, LockedError, OrchestratorError, UnreachableError, suggest_command
 from orchestrator.ports import Remote
 
 
@@ -24,7 +24,7 @@ class Fence:
     plan: Plan
     attempt: str
     remotes: Mapping[str, Remote]
-    records: dict[str, list[ActRecord]] = field(default_factory=dict)
+    records: dict[str, list[ActionRecord]] = field(default_factory=dict)
 
     async def settle(self, hosts: Iterable[str]) -> dict[str, OrchestratorError]:
         """Wait for older acts, fence older attempts and read the markers. Returns the errors by host."""
@@ -62,4 +62,4 @@ class Fence:
         return self.locked(f"{host}: {fenced(newer)}")
 
     def locked(self, text: str) -> LockedError:
-        return LockedError(text, ours("status", self.plan.run))
+        return LockedError(text, suggest_command("status", self.plan.run))

@@ -9,14 +9,21 @@ from dataclasses import dataclass, field
 
 from orchestrator.core.checks.hosts import REFUSED_REMEDY, SILENT_REMEDY
 from orchestrator.core.hosts.distro import Distro
-from orchestrator.core.hosts.facts import parse_facts
+from orchestrator.core.hosts.fact_blocks import parse_facts
+from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.newborn import doubts, without_newborn
-from orchestrator.core.hosts.view import MasterView
 from orchestrator.core.inventory.inventory import Host, Inventory, Role
 from orchestrator.core.model.outcome import Failure, Output
 from orchestrator.core.text import one_per_line, with_advice
 from orchestrator.core.timeouts import LOOK_S, SLOW_REMEDY
-from orchestrator.errors import LoginError, NextStep, OrchestratorError, UnreachableError, again, ours
+from orchestrator.errors import (
+    LoginError,
+    NextStep,
+    OrchestratorError,
+    UnreachableError,
+    suggest_command,
+    suggest_retry,
+)
 from orchestrator.ports import Connections, WallClock
 
 STOPPED = (Role.MASTER, Role.API)
@@ -32,7 +39,7 @@ _REFUSED = (Failure.LOGIN, Failure.SUDO)
 class Seen:
     """The views of the hosts that answered. ``silent`` are the others, with what they gave instead."""
 
-    views: dict[str, MasterView] = field(default_factory=dict)
+    views: dict[str, HostFacts] = field(default_factory=dict)
     silent: dict[str, Output] = field(default_factory=dict)
 
     @property
@@ -62,10 +69,10 @@ async def observe(
     names = opened.hosts if only is None else opened.hosts.intersection(only)
     hosts = [host for host in inventory.hosts if host.name in names and host.role is not Role.SKIPPED]
     answers = await asyncio.gather(*(_look_at(host, opened, distro, scripts, clock) for host in hosts))
-    views: dict[str, MasterView] = {}
+    views: dict[str, HostFacts] = {}
     silent: dict[str, Output] = {}
     for host, answer in zip(hosts, answers, strict=True):
-        if isinstance(answer, MasterView):
+        if isinstance(answer, HostFacts):
             views[host.name] = answer
         else:
             silent[host.name] = answer
@@ -73,8 +80,8 @@ async def observe(
 
 
 async def _without_newborn(
-    views: dict[str, MasterView], opened: Connections, scripts: Mapping[str, str]
-) -> dict[str, MasterView]:
+    views: dict[str, HostFacts], opened: Connections, scripts: Mapping[str, str]
+) -> dict[str, HostFacts]:
     """Ask the masters about members that may have begun a cluster of their own: nearly always there is none."""
     asked = list(doubts(views))
     answers = await asyncio.gather(
@@ -97,11 +104,11 @@ def refuse_silent(failures: Mapping[str, Output], remedy: str | None = None, fol
     error: type[OrchestratorError] = LoginError if len(refused) == len(failures) else UnreachableError
     if all(output.failure is Failure.TIMEOUT for output in failures.values()):
         limit_s = max(LOOK_S, *(output.limit_s for output in failures.values()))
-        raise error(with_advice(text, SLOW_REMEDY), again("--host-timeout", f"{_LONGER * limit_s:.0f}"))
+        raise error(with_advice(text, SLOW_REMEDY), suggest_retry("--host-timeout", f"{_LONGER * limit_s:.0f}"))
     if remedy is None:
         silent = any(output.failure not in (*_REFUSED, Failure.HOST_KEY) for output in failures.values())
         remedy = SILENT_REMEDY if silent else REFUSED_REMEDY if refused else ""
-    raise error(with_advice(text, remedy) if remedy else text, following or ours("check"))
+    raise error(with_advice(text, remedy) if remedy else text, following or suggest_command("check"))
 
 
 def why_silent(output: Output) -> str:
@@ -115,13 +122,13 @@ def _named(host: str, detail: str) -> str:
 
 async def _look_at(
     host: Host, opened: Connections, distro: Distro, scripts: Mapping[str, str], clock: WallClock
-) -> MasterView | Output:
+) -> HostFacts | Output:
     if host.name in opened.failures:
         return opened.failures[host.name]
     remote = opened.remotes[host.name]
     before = clock.time()
     script = distro.look_at_host(host)
-    output = await remote.look(script.command(scripts[script.file]))
+    output = await remote.query(script.command(scripts[script.file]))
     facts = parse_facts(output.text)
     if output.exit_code != 0 or not facts:
         return _without_answer(output)
@@ -129,7 +136,7 @@ async def _look_at(
     volume = distro.look_at_volume(host, view) if host.role is not Role.WORKER else None
     if volume is None:
         return view
-    output = await remote.look(volume.command(scripts[volume.file]))
+    output = await remote.query(volume.command(scripts[volume.file]))
     if output.exit_code != 0:
         return _without_answer(output)
     return distro.read_volume(view, parse_facts(output.text))

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from orchestrator.core.model.outcome import Verdict
+from orchestrator.core.model.outcome import ProbeVerdict
 from orchestrator.core.model.plan import Phase
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.runs.phases import waits_for_operator
@@ -30,7 +30,7 @@ class ResultRecorder:
         if waits_for_operator(phase):
             self._result.paused_s += self._clock.monotonic() - began_s
 
-    def barrier_opened(self, phase: Phase, verdict: Verdict, at_s: float) -> None:
+    def barrier_opened(self, phase: Phase, verdict: ProbeVerdict, at_s: float) -> None:
         """Record the start of etcd's outage, or its end together with the proof."""
         if phase.name is PhaseName.STOP:
             self._result.etcd_down_at_s = at_s

@@ -6,7 +6,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
 
 from orchestrator.core.model.hooks import Hook, LocalHook
-from orchestrator.core.model.outcome import ActRecord, ActState, Answer, Ended, Outcome, Verdict
+from orchestrator.core.model.outcome import ActionOutcome, ActionRecord, ActionResult, ActionState, Answer, ProbeVerdict
 from orchestrator.core.model.plan import Phase, Reboot, Step
 from orchestrator.core.runs.markers import number
 from orchestrator.core.runs.progress import (
@@ -21,9 +21,9 @@ from orchestrator.core.runs.progress import (
     travel_together,
 )
 from orchestrator.core.runs.result import Result, StepEnd
-from orchestrator.engine.acting import Acting
+from orchestrator.engine.actions import ActionRunner
 from orchestrator.engine.fence import Fence
-from orchestrator.engine.looks import Looks
+from orchestrator.engine.probes import Prober
 from orchestrator.ports import Clock
 
 HOOK_LINES = 20
@@ -36,14 +36,14 @@ class StepRunner:
     what a step requires, so that it must be looked at again. ``progress`` has this attempt's steps as
     markers, so that the end of the run is known without asking the hosts."""
 
-    acting: Acting
-    looks: Looks
+    acting: ActionRunner
+    looks: Prober
     fence: Fence
     clock: Clock
     result: Result
     log: Callable[..., None]
     time_has_passed: bool = False
-    progress: dict[str, list[ActRecord]] = field(default_factory=dict)
+    progress: dict[str, list[ActionRecord]] = field(default_factory=dict)
 
     async def chain(self, steps: Sequence[Step], phase: Phase) -> list[StepEnd]:
         """Run steps of a phase one after another, up to the first that fails and is not optional."""
@@ -70,30 +70,30 @@ class StepRunner:
         for step in steps:
             self._begins(step)
         if confirmed:
-            outcomes: Sequence[Outcome] = [await self.acting.hooks.confirm(first)]
+            outcomes: Sequence[ActionOutcome] = [await self.acting.hooks.confirm(first)]
         else:
             look = look_after(steps[-1], phase)
             outcomes = await self.acting.act_all(steps, look)
-            self.looks.keep(look, outcomes[-1].seen)
+            self.looks.keep(look, outcomes[-1].query_output)
         return [await self._after(step, outcome) for step, outcome in zip(steps, outcomes, strict=False)]
 
     def _begins(self, step: Step) -> None:
-        self._record(step, ActState.RUNNING)
+        self._record(step, ActionState.RUNNING)
         self.log("step-started", step=step.id, attempt=self.acting.attempt)
         self.acting.reporter.step(step.host, step.id, "acting", step.title)
         if self.result.stopped_at_s is None and starts_outage(step):
             self.result.stopped_at_s = self.clock.monotonic()
 
-    async def _after(self, step: Step, outcome: Outcome) -> StepEnd:
+    async def _after(self, step: Step, outcome: ActionOutcome) -> StepEnd:
         """The end of a step that has acted."""
         self._tell_of_hook(step, outcome)
-        if outcome.ended is Ended.FENCED:
+        if outcome.result is ActionResult.FENCED:
             raise self.fence.locked(f"{step.host}: {outcome.detail}")
         if isinstance(step.act, Reboot):
             pass  # the connection and the marker are lost with the reboot: a look decides
-        elif outcome.ended is not Ended.DONE:
+        elif outcome.result is not ActionResult.DONE:
             return self._ended(StepEnd.failed(step, outcome), "failed")
-        self._record(step, ActState.ENDED, 0)
+        self._record(step, ActionState.ENDED, 0)
         if step.done_if and step.done_if.wait_s:
             verdict = await self.looks.poll(step.done_if, lambda seen: self._waiting(step, seen))
             if verdict.answer is not Answer.YES:
@@ -120,25 +120,25 @@ class StepRunner:
                 return self._ended(StepEnd.refused(step, verdict), "failed")
         return None
 
-    def _tell_of_hook(self, step: Step, outcome: Outcome) -> None:
+    def _tell_of_hook(self, step: Step, outcome: ActionOutcome) -> None:
         """Show the last lines that a hook has printed, if it did not succeed."""
         if isinstance(step.act, Hook | LocalHook):
             self.log("hook", step=step.id, attempt=self.acting.attempt, exit_code=outcome.exit_code, output=outcome.log)
-            for line in outcome.log.splitlines()[-HOOK_LINES:] if outcome.ended is not Ended.DONE else ():
+            for line in outcome.log.splitlines()[-HOOK_LINES:] if outcome.result is not ActionResult.DONE else ():
                 self.acting.reporter.note(f"{step.name} {step.host}: {line}")
 
-    def _record(self, step: Step, state: ActState, exit_code: int | None = None) -> None:
-        record = ActRecord(step.name, number(self.acting.attempt), state, exit_code)
+    def _record(self, step: Step, state: ActionState, exit_code: int | None = None) -> None:
+        record = ActionRecord(step.name, number(self.acting.attempt), state, exit_code)
         self.progress.setdefault(step.host, []).append(record)
 
     def _ended(self, end: StepEnd, state: str) -> StepEnd:
         if state == "already":
-            self._record(end.step, ActState.ENDED, 0)
+            self._record(end.step, ActionState.ENDED, 0)
         self.log("step-ended", step=end.step.id, attempt=self.acting.attempt, ok=end.ok, state=state, reason=end.reason)
         self.acting.reporter.step(end.step.host, end.step.id, state, end.reason)
         past = judge_past(end.step, records_of(end.step, self.fence.records))
         was_refused = end.outcome is None and end.answer is Answer.NO  # by a state that an earlier attempt has left
         return replace(end, is_repeat=was_refused or past in (Before.DONE, Before.FAILED))
 
-    def _waiting(self, step: Step, verdict: Verdict) -> None:
+    def _waiting(self, step: Step, verdict: ProbeVerdict) -> None:
         self.acting.reporter.step(step.host, step.id, "waiting", "; ".join(dict.fromkeys(verdict.reasons.values())))

@@ -5,7 +5,7 @@ from __future__ import annotations
 import signal
 from dataclasses import dataclass
 
-from orchestrator.errors import InterruptedRunError, NextStep, again
+from orchestrator.errors import InterruptedRunError, NextStep, suggest_retry
 
 _last_signal, _during_a_run = 0, False
 
@@ -39,4 +39,4 @@ def interrupted_a_run() -> bool:
 
 def interruption(message: str, next_step: NextStep | None = None) -> InterruptedRunError:
     """Return the error for the last signal, or for Ctrl-C if none is recorded. The default next step is a retry."""
-    return InterruptedRunError(message, next_step or again(), signal_number=_last_signal or signal.SIGINT)
+    return InterruptedRunError(message, next_step or suggest_retry(), signal_number=_last_signal or signal.SIGINT)

@@ -11,11 +11,11 @@ import contextlib
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field, replace
 
-from orchestrator.core.model.outcome import Ended, Outcome
+from orchestrator.core.model.outcome import ActionOutcome, ActionResult
 from orchestrator.core.model.plan import Push
 from orchestrator.core.transfer.chains import LAPTOP, Chain, TransferState, held_up, next_chains
 from orchestrator.core.transfer.relay import Relay
-from orchestrator.ports import Carrier, Load, Progress, Source
+from orchestrator.ports import FileDistributor, Progress, PushSource, TransferJob
 
 MOST_TRIES = 8
 GATHER_S = 0.05
@@ -35,7 +35,7 @@ class Waiting:
 
     have: int
     moved: Progress
-    ended: asyncio.Future[Outcome | None]
+    ended: asyncio.Future[ActionOutcome | None]
     giver: str = LAPTOP
 
 
@@ -44,24 +44,24 @@ class Transfers:
     """The transfers of one attempt, one for each file. ``note`` reports problems to the operator."""
 
     relay: Relay
-    carrier: Carrier
+    carrier: FileDistributor
     attempt: str
     note: Callable[[str], None]
     _transfers: dict[str, Transfer] = field(default_factory=dict)
     _one_by_one: asyncio.Lock = field(default_factory=asyncio.Lock)
 
     async def bring(
-        self, host: str, push: Push, open_source: Callable[[], Awaitable[Source]], moved: Callable[[int, int], None]
-    ) -> Outcome:
+        self, host: str, push: Push, open_source: Callable[[], Awaitable[PushSource]], moved: Callable[[int, int], None]
+    ) -> ActionOutcome:
         """Copy a file to one host, as part of its transfer. ``moved`` receives bytes done and bytes in total."""
         async with self._one_by_one:
             source = await open_source()
             sha256 = push.sha256 or await source.sha256(source.size_bytes)
             if sha256 not in self._transfers:
-                load = Load(source, sha256, self.attempt, {})
+                load = TransferJob(source, sha256, self.attempt, {})
                 self._transfers[sha256] = Transfer(self.relay, self.carrier, load, self.note)
         transfer = self._transfers[sha256]
-        if push.source_host and self.carrier.reaches(push.source_host):
+        if push.source_host and self.carrier.is_connected(push.source_host):
             transfer.has_it(push.source_host, push.source_path)
         return await transfer.bring(host, push.path, lambda done: moved(done, source.size_bytes))
 
@@ -76,8 +76,8 @@ class Transfer:
     """The transfer of one file to many hosts, with the progress of each host."""
 
     relay: Relay
-    carrier: Carrier
-    load: Load
+    carrier: FileDistributor
+    load: TransferJob
     note: Callable[[str], None]
     waiting: dict[str, Waiting] = field(default_factory=dict)
     filling: set[str] = field(default_factory=set)
@@ -94,7 +94,7 @@ class Transfer:
             self.load = replace(self.load, paths={**self.load.paths, host: path})
             self.whole.append(host)
 
-    async def bring(self, host: str, path: str, moved: Progress) -> Outcome:
+    async def bring(self, host: str, path: str, moved: Progress) -> ActionOutcome:
         """Ask the host for its length and wait for a chain, until it has the file or cannot get it."""
         if host not in self.whole:
             self.load = replace(self.load, paths={**self.load.paths, host: path})
@@ -116,7 +116,7 @@ class Transfer:
                     continue
             else:
                 outcome = received
-            if outcome.ended is Ended.DONE:
+            if outcome.result is ActionResult.DONE:
                 self.has_it(host, path)
                 for giver in fruitless:
                     if last and giver != last.giver:  # it had no second try, and would go unnamed
@@ -124,7 +124,9 @@ class Transfer:
             self._soon()
             return outcome
         giver = last.giver if last and last.giver else "this laptop"
-        return Outcome(Ended.LOST, detail=f"{path} did not arrive intact from {giver} in {MOST_TRIES} tries")
+        return ActionOutcome(
+            ActionResult.LOST, detail=f"{path} did not arrive intact from {giver} in {MOST_TRIES} tries"
+        )
 
     def _queue(self, host: str, have: int, moved: Progress) -> Waiting:
         """Let a host wait for the next chain, also one that had the file before."""
@@ -148,10 +150,10 @@ class Transfer:
             task.cancel()
         await asyncio.gather(*self._tasks, return_exceptions=True)
 
-    async def _ask(self, host: str) -> int | Outcome:
+    async def _ask(self, host: str) -> int | ActionOutcome:
         self._asking += 1
         try:
-            return await self.carrier.received(host, self.load)
+            return await self.carrier.received_bytes(host, self.load)
         finally:
             self._asking -= 1
 
@@ -201,23 +203,23 @@ class ChainRun:
     _at: dict[str, int] = field(default_factory=dict)
     _whole_at_s: dict[str, float] = field(default_factory=dict)
 
-    def moved(self, host: str, done_bytes: int) -> None:
+    def on_progress(self, host: str, done_bytes: int) -> None:
         if done_bytes > self._at.get(host, -1):
             self._at[host], self._moved_at_s = done_bytes, asyncio.get_running_loop().time()
         self.waiting[host].moved(done_bytes)
 
-    def arrived(self, host: str, outcome: Outcome) -> None:
-        if outcome.ended is Ended.DONE:
+    def on_finished(self, host: str, outcome: ActionOutcome) -> None:
+        if outcome.result is ActionResult.DONE:
             self._whole_at_s[host] = asyncio.get_running_loop().time()
         if not self.waiting[host].ended.done():
             self.waiting[host].ended.set_result(outcome)
 
-    def broken(self, giver: str, taker: str, why: str) -> None:
+    def on_link_failed(self, giver: str, taker: str, why: str) -> None:
         self.file.give_up(giver, taker, why)
 
     async def run(self) -> None:
         self._began_s = self._moved_at_s = asyncio.get_running_loop().time()
-        carrying = asyncio.create_task(self.file.carrier.carry(self.chain, self.file.load, self))
+        carrying = asyncio.create_task(self.file.carrier.distribute(self.chain, self.file.load, self))
         watching = asyncio.create_task(self._watch())
         try:
             await asyncio.wait((carrying, watching), return_when=asyncio.FIRST_COMPLETED)
@@ -240,7 +242,7 @@ class ChainRun:
                 return
             if now_s - self._moved_at_s > STILL_S:
                 if still := self._first_unfilled():
-                    self.broken(self.waiting[still].giver, still, f"no data for {STILL_S:.0f} s")
+                    self.on_link_failed(self.waiting[still].giver, still, f"no data for {STILL_S:.0f} s")
                 return
 
     def _first_unfilled(self) -> str:

@@ -8,7 +8,7 @@ from crc32c import crc32c
 from pydantic import BaseModel, ConfigDict
 
 from orchestrator.etcd import bbolt, keyspace
-from orchestrator.etcd.frozen import HashNumber
+from orchestrator.frozen import HashNumber
 
 
 class Details(BaseModel):

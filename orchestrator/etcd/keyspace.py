@@ -16,8 +16,7 @@ from itertools import compress
 from crc32c import crc32c
 
 from orchestrator.etcd import wire
-from orchestrator.etcd.bbolt import LEAF_BYTES, Database, Page, leaf_headers, leaf_places
-from orchestrator.etcd.meta import PAGE_HEADER, CorruptError
+from orchestrator.etcd.bbolt import LEAF_BYTES, PAGE_HEADER, CorruptError, Database, Page, leaf_headers, leaf_places
 
 ReportBytes = Callable[[int], None]
 """Receives the number of bytes read so far."""

@@ -19,9 +19,9 @@ from pydantic import BaseModel, ConfigDict
 
 from orchestrator.errors import RefusedError
 from orchestrator.etcd import bbolt, keyspace, live, wire
-from orchestrator.etcd.frozen import HashNumber
+from orchestrator.etcd.bbolt import CorruptError, NoMetaError, read_meta
 from orchestrator.etcd.ids import hex_id
-from orchestrator.etcd.meta import CorruptError, NoMetaError, read_meta
+from orchestrator.frozen import HashNumber
 
 _TRAILER_BYTES, _BLOCK_BYTES = 32, 512
 _PIECE_BYTES = 4 * 1024 * 1024

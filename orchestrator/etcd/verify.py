@@ -14,8 +14,7 @@ from enum import Enum
 from pydantic import BaseModel, ConfigDict, computed_field
 
 from orchestrator.etcd import bbolt, keyspace, live
-from orchestrator.etcd.bbolt import Bucket, Page
-from orchestrator.etcd.meta import CorruptError, Meta, read_metas
+from orchestrator.etcd.bbolt import Bucket, CorruptError, Meta, Page, read_metas
 from orchestrator.etcd.snapshot import Digest, SnapshotError, body_bytes, digest, read_body, refuse_strange_size
 
 DESCRIBED_MAX = 20

@@ -17,7 +17,14 @@ import atheris
 
 with atheris.instrument_imports(include=["orchestrator"]):
     from orchestrator.distros import DISTROS
-    from tests.support.hostile_hosts import MASTER, PARSERS, WORDS, checked, declared_facts, seen
+    from tests.support.hostile_hosts import (
+        HOSTILE_STRINGS,
+        MASTER,
+        PARSERS,
+        declared_facts,
+        run_all_checks,
+        views_with_facts,
+    )
 
 LIMITS = ["-timeout=10", "-rss_limit_mb=1024", "-max_len=8192", "-print_final_stats=1"]
 FACTS = sorted({*MASTER, *declared_facts()})
@@ -26,7 +33,7 @@ HEAD = struct.Struct("<BBHB")
 TO_THE_END = 0xFF
 
 
-def read(data: bytes) -> None:
+def fuzz_one(data: bytes) -> None:
     target, fact_index, start, cut = HEAD.unpack_from(data.ljust(HEAD.size))
     fact = FACTS[fact_index % len(FACTS)]
     real = MASTER.get(fact, "")
@@ -36,7 +43,7 @@ def read(data: bytes) -> None:
     if target < len(TARGETS):
         TARGETS[target].call(text)
     else:
-        checked(seen(tuple(DISTROS)[target % len(DISTROS)], MASTER | {fact: text}))
+        run_all_checks(views_with_facts(tuple(DISTROS)[target % len(DISTROS)], MASTER | {fact: text}))
 
 
 def mutate(data: bytes, max_size: int, seed: int) -> bytes:
@@ -50,11 +57,11 @@ def write_seeds(directory: Path) -> None:
     directory.mkdir(parents=True, exist_ok=True)
     heads = [HEAD.pack(target, 0, 0, TO_THE_END) for target in range(len(TARGETS))]
     heads += [HEAD.pack(0xFF, fact_index, len(MASTER.get(fact, "")) // 2, 1) for fact_index, fact in enumerate(FACTS)]
-    for number, (head, word) in enumerate(product(heads, WORDS)):
+    for number, (head, word) in enumerate(product(heads, HOSTILE_STRINGS)):
         (directory / f"seed-{number}").write_bytes(head + word.encode())
 
 
 if __name__ == "__main__":
     write_seeds(Path(sys.argv[-1]))
-    atheris.Setup([sys.argv[0], *LIMITS, *sys.argv[1:]], read, custom_mutator=mutate)
+    atheris.Setup([sys.argv[0], *LIMITS, *sys.argv[1:]], fuzz_one, custom_mutator=mutate)
     atheris.Fuzz()

@@ -15,18 +15,18 @@ from typing import Any
 import atheris
 
 with atheris.instrument_imports(include=["orchestrator.etcd"]):
-    from orchestrator.etcd.contents import ContentsReader
+    from orchestrator.etcd.bbolt import CorruptError
     from orchestrator.etcd.details import bumped, read_details
     from orchestrator.etcd.keyindex import KeyIndex
-    from orchestrator.etcd.meta import CorruptError
     from orchestrator.etcd.snapshot import SnapshotError, read_snapshot
     from orchestrator.etcd.verify import verify
+    from orchestrator.kubernetes.contents import ContentsReader
 
 PAGE, META_BYTES, TRAILER_BYTES = 4096, 56, 32
 LIMITS = ["-timeout=10", "-rss_limit_mb=1024", "-max_len=131104", "-print_final_stats=1"]
 
 
-def read(data: bytes) -> None:
+def fuzz_one(data: bytes) -> None:
     """Do everything that the product does with a snapshot file. What verify accepts must be readable."""
     buffer = memoryview(data)
     verdict = verify(buffer)
@@ -48,11 +48,11 @@ def mutate(data: bytes, max_size: int, seed: int) -> bytes:
     rng = random.Random(seed)
     mutated = bytearray(atheris.Mutate(data, max_size))
     if rng.random() < 0.8:
-        seal(mutated, rng)
+        fix_checksums(mutated, rng)
     return bytes(mutated[:max_size])
 
 
-def seal(data: bytearray, rng: random.Random) -> None:
+def fix_checksums(data: bytearray, rng: random.Random) -> None:
     for start in (16, PAGE + 16):
         if len(data) >= start + META_BYTES + 8:
             struct.pack_into("<Q", data, start + META_BYTES, _fnv1a(data[start : start + META_BYTES]))
@@ -68,7 +68,7 @@ def _fnv1a(data: bytearray) -> int:
 
 
 def main(arguments: list[str]) -> Any:
-    atheris.Setup([sys.argv[0], *LIMITS, *arguments], read, custom_mutator=mutate)
+    atheris.Setup([sys.argv[0], *LIMITS, *arguments], fuzz_one, custom_mutator=mutate)
     return atheris.Fuzz()
 
 

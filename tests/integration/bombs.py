@@ -19,14 +19,14 @@ from pathlib import Path
 from orchestrator.core.checks import Method, check_all
 from orchestrator.core.cost.live_keys import read_page
 from orchestrator.core.hosts.api_calls import read_answer
-from orchestrator.core.hosts.facts import parse_facts
-from orchestrator.core.model.outcome import ANSWER_BYTES_MAX
+from orchestrator.core.hosts.fact_blocks import parse_facts
+from orchestrator.core.model.outcome import MAX_OUTPUT_BYTES
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.runs.markers import parse_acts
 from orchestrator.distros import DISTROS
 from orchestrator.distros.unit import parse_environment_file, parse_service
 from orchestrator.etcd.members import parse_members
-from orchestrator.etcd.weight import WEIGHT_MAX, model_weight, weight
+from orchestrator.parse_limit import WEIGHT_MAX, model_weight, weight
 from tests.support import builders
 from tests.support.facts_text import facts_text
 from tests.unit.distros.recordings import host, recorded
@@ -49,7 +49,7 @@ class Bomb:
     def heaviest(self) -> bytes:
         one, two = self.text(1), self.text(2)
         by_weight = (WEIGHT_MAX - self.weigh(one)) // (self.weigh(two) - self.weigh(one))
-        return self.text(min(by_weight, ANSWER_BYTES_MAX // (len(two) - len(one))))
+        return self.text(min(by_weight, MAX_OUTPUT_BYTES // (len(two) - len(one))))
 
 
 def check_master(fact: str, text: str) -> object:
@@ -79,7 +79,7 @@ BOMBS = {
 
 
 def main(name: str) -> None:
-    importlib.import_module("orchestrator.app.running")  # a real command has loaded this module before it parses
+    importlib.import_module("orchestrator.app.runs.execute")  # a real command has loaded this module before it parses
     response = BOMBS[name].heaviest()
     with contextlib.suppress(ValueError):
         BOMBS[name].parse(response.decode())

@@ -12,16 +12,16 @@ from collections.abc import Callable
 
 import pytest
 
+from orchestrator.core.backups.salvage import read_candidate
 from orchestrator.core.cost.comparison import Comparison, per_resource
 from orchestrator.core.cost.live_keys import KEYS_MAX, PAGE_KEYS, Page, read_page, refuse_endless
-from orchestrator.core.hosts.view import MasterView
+from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.proof.evidence import Census
-from orchestrator.core.snapshots.salvage import read_candidate
-from orchestrator.etcd.frozen import canonical_json
 from orchestrator.etcd.keyindex import KeyIndex
 from orchestrator.etcd.members import AnswerError
 from orchestrator.etcd.wal import WalError
-from orchestrator.etcd.weight import WEIGHT_MAX, model_weight, weight
+from orchestrator.frozen import canonical_json
+from orchestrator.parse_limit import WEIGHT_MAX, model_weight, weight
 from tests.integration.bombs import BOMBS
 from tests.support import builders
 from tests.support.facts_text import facts_text
@@ -32,7 +32,7 @@ KEY = (b"/registry/pods/a/b", 1)
 
 
 def read_wal(content: bytes) -> object:
-    return read_candidate(MasterView("master-1"), f"{NAME}\n".encode() + content)
+    return read_candidate(HostFacts("master-1"), f"{NAME}\n".encode() + content)
 
 
 @pytest.mark.parametrize("read", [read_page, read_wal])

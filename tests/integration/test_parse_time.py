@@ -7,8 +7,8 @@ import time
 import pytest
 
 from tests.support.hostile_hosts import (
+    HOSTILE_STRINGS,
     PARSERS,
-    WORDS,
 )
 
 CPU_LIMIT_S = 10.0
@@ -17,7 +17,7 @@ CPU_LIMIT_S = 10.0
 
 @pytest.mark.parametrize("name", PARSERS)
 def test_long_input_is_parsed_quickly(name: str) -> None:
-    for word in WORDS:
+    for word in HOSTILE_STRINGS:
         start_s = time.process_time()
         PARSERS[name].call(word * (50_000 // max(1, len(word))))
         assert time.process_time() - start_s < CPU_LIMIT_S, word

@@ -74,8 +74,8 @@ def test_installed_package_is_used_instead_of_checkout(python: Path, tmp_path: P
 def test_templates_and_inventories_are_read_from_the_package(python: Path, tmp_path: Path) -> None:
     code = (
         "import json; from orchestrator.adapters.templates import folder, read_templates;"
-        "from orchestrator.adapters.inventory_file import load_inventory;"
-        "from orchestrator.adapters.kubernetes_schema import read_schema; read_schema();"
+        "from orchestrator.adapters.config.inventory_file import load_inventory;"
+        "from orchestrator.adapters.objects.kubernetes_schema import read_schema; read_schema();"
         "from orchestrator.core.scripts import Scripts;"
         "print(json.dumps([dict(Scripts(read_templates())),"
         " [load_inventory(path).cluster for path in sorted(folder('inventories').glob('kublr*.yml'))]]))"

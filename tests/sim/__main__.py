@@ -9,12 +9,12 @@ import gc
 import sys
 from multiprocessing import Pool
 
-from tests.sim.chance import Tally, run, scene, shortest
+from tests.sim.random_scenarios import SeedResult, minimize, random_spec, run_seed
 
 
 def main(runs: int, first_seed: int) -> int:
     with Pool(initializer=gc.disable, maxtasksperchild=5) as pool:  # gc is off: the end of the process frees the memory
-        results = pool.map(run, range(first_seed, first_seed + runs), chunksize=20)
+        results = pool.map(run_seed, range(first_seed, first_seed + runs), chunksize=20)
     failed = [result for result in results if result.violations]
     for result in failed[:3]:
         show(result)
@@ -23,9 +23,9 @@ def main(runs: int, first_seed: int) -> int:
     return 1 if failed else 0
 
 
-def show(result: Tally) -> None:
+def show(result: SeedResult) -> None:
     """Print the violations of one seed. A seed always produces the same scenario."""
-    print(f"{shortest(scene(result.seed))}")
+    print(f"{minimize(random_spec(result.seed))}")
     for violation in result.violations:
         print(f"  violated: {violation}")
     print(f"  to reproduce: python -m tests.sim 1 {result.seed}")

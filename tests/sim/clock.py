@@ -14,7 +14,7 @@ from typing import Any, TypeVar, TypeVarTuple
 T = TypeVar("T")
 Ts = TypeVarTuple("Ts")
 EPOCH = datetime(2026, 11, 22, 3, 0, tzinfo=UTC)
-FOR_EVER_S = 10.0**6
+FOREVER_S = 10.0**6
 """About eleven days. No scenario lasts that long, so a task that is still waiting then is stuck."""
 
 
@@ -55,7 +55,7 @@ class VirtualLoop(asyncio.SelectorEventLoop):
         if not ready:
             while timers and timers[0][2].cancelled():
                 heappop(timers)
-            if not timers or self._now_s > FOR_EVER_S:
+            if not timers or self._now_s > FOREVER_S:
                 raise StuckError(f"at {self._now_s:g} s")
             self._now_s = max(self._now_s, timers[0][0])
         while timers and timers[0][0] <= self._now_s:
@@ -65,7 +65,7 @@ class VirtualLoop(asyncio.SelectorEventLoop):
                 handle._run()
 
 
-def play(coroutine: Coroutine[Any, Any, T]) -> T:
+def run_in_virtual_time(coroutine: Coroutine[Any, Any, T]) -> T:
     """Run the coroutine in virtual time, then cancel any remaining tasks."""
     results: list[T] = []
 

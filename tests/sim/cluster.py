@@ -8,7 +8,7 @@ from functools import cache
 
 from orchestrator.core.checks.bump import AUTO_REVISIONS
 from orchestrator.core.hosts.etcd_tools import Tool, ToolPlace
-from orchestrator.core.hosts.view import MasterView
+from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.declared import LateMaster
 from orchestrator.core.inventory.inventory import Host, Inventory
 from orchestrator.core.model.plan import Estimate, Plan, StrategyName
@@ -21,9 +21,9 @@ from orchestrator.distros import KUBLR
 from orchestrator.distros.pair import Pair
 from orchestrator.etcd.details import Bump
 from orchestrator.etcd.snapshot import SnapshotFacts
-from tests.sim.history import OLD, History, to_file
-from tests.sim.host import ARMED, DB, WAL, SimHost, Vendor
-from tests.sim.invariants import SHARING, Witness
+from tests.sim.history import OLD, MemberHistory, to_file
+from tests.sim.host import DB, RESTORE_DB, WAL, SimHost, VendorBehaviour
+from tests.sim.invariants import SHARED_ETCD_SIZE, InvariantChecker
 from tests.sim.world import World
 from tests.support import builders
 
@@ -31,20 +31,20 @@ RUN, OTHER_RUN = "20261122t031007z-5f1c", "20261122t031008z-77aa"
 LAPTOP = "ana@laptop"
 CLUSTER_ID = "cdf818194e3a8c32"
 HOSTS = "127.0.0.1\tlocalhost\n"
-SNAPSHOT = History(CLUSTER_ID, OLD, ("namespaces/default x", "events/1 x", "pods/a x", "pods/b x"), compacted=2)
+SNAPSHOT = MemberHistory(CLUSTER_ID, OLD, ("namespaces/default x", "events/1 x", "pods/a x", "pods/b x"), compacted=2)
 LIVE = SNAPSHOT.write("pods/c x").write("events/2 x")
 SNAPSHOT_FILE = to_file(SNAPSHOT)
 INVENTORY = builders.inventory(3, 1)
-MOST_MASTERS = 7
+MAX_MASTERS = 7
 
 
-def make_world(vendor: Vendor | None = None, inventory: Inventory = INVENTORY) -> World:
+def make_world(vendor: VendorBehaviour | None = None, inventory: Inventory = INVENTORY) -> World:
     """Create a cluster of workers and healthy masters whose data is newer than the snapshot."""
-    witness = Witness(SNAPSHOT, SNAPSHOT_FILE, LIVE, len(inventory.masters))
+    witness = InvariantChecker(SNAPSHOT, SNAPSHOT_FILE, LIVE, len(inventory.masters))
     witness.allows_late = inventory.policies.late_master is LateMaster.QUORUM
     witness.hooks.policy = inventory.policies.volumes
     hosts = [
-        SimHost(host.name, is_master=host in inventory.masters, vendor=vendor or Vendor(), witness=witness)
+        SimHost(host.name, is_master=host in inventory.masters, vendor=vendor or VendorBehaviour(), witness=witness)
         for host in inventory.hosts
     ]
     world = World(inventory, {host.name: host for host in hosts}, witness)
@@ -61,27 +61,27 @@ def make_world(vendor: Vendor | None = None, inventory: Inventory = INVENTORY) -
     return world
 
 
-class Observed(Pair):
+class SimDistro(Pair):
     """Kublr for the simulation. A host reports only its claim, hold and attempts; other facts are as planned."""
 
-    def read_host(self, host: Host, facts: dict[str, str], clock_offset_s: float) -> MasterView:
-        master_views = builders.masters(MOST_MASTERS, resolving=False, quorum=True)
+    def read_host(self, host: Host, facts: dict[str, str], clock_offset_s: float) -> HostFacts:
+        master_views = builders.masters(MAX_MASTERS, resolving=False, quorum=True)
         reported = super().read_host(host, facts, clock_offset_s)
-        view = master_views.get(host.name, MasterView(host.name))
+        view = master_views.get(host.name, HostFacts(host.name))
         return builders.altered(
             view, claim=reported.markers.claim, hold=reported.markers.hold, attempts=reported.markers.attempts
         )
 
-    def look_at_volume(self, host: Host, view: MasterView) -> None:
+    def look_at_volume(self, host: Host, view: HostFacts) -> None:
         return None
 
 
-OBSERVED = Observed(KUBLR.etcd, KUBLR.control, KUBLR.new_master, KUBLR.default_units)
+OBSERVED = SimDistro(KUBLR.etcd, KUBLR.control, KUBLR.new_master, KUBLR.default_units)
 
 
-def with_data_entries(view: MasterView, host: SimHost) -> MasterView:
+def with_data_entries(view: HostFacts, host: SimHost) -> HostFacts:
     """Return the view with restore.db among its data entries if the host has that file."""
-    return builders.altered(view, data_entries=("restore.db",)) if host.disk.is_file(ARMED) else view
+    return builders.altered(view, data_entries=("restore.db",)) if host.disk.is_file(RESTORE_DB) else view
 
 
 @cache
@@ -95,7 +95,7 @@ def make_plan(
     members = len(inventory.masters) + len(inventory.left_out)
     quorum = serves and 2 * len(inventory.masters) > members
     resolved = {f"etcd{index}.kublr.local": f"10.20.0.{11 + index}" for index in range(members)}  # by the pod itself
-    servers = tuple(f"https://{name}:2379" for name in resolved if members == SHARING)
+    servers = tuple(f"https://{name}:2379" for name in resolved if members == SHARED_ETCD_SIZE)
     views = {
         name: builders.altered(
             builders.self_contained(view, *servers),
@@ -107,7 +107,7 @@ def make_plan(
         if name in {host.name for host in inventory.masters}
     }
     strategy: StrategyName = "manual" if manual else "aided"
-    bump = bumped(SNAPSHOT) if manual else None
+    bump = expected_bump(SNAPSHOT) if manual else None
     restore_strategy = strategy_of(strategy, snapshot_facts(), masters_of(inventory, views, run), KUBLR, run, bump=bump)
     phases = Restore(inventory, views, KUBLR, restore_strategy, run, laptop).phases()
     return Plan(
@@ -129,7 +129,7 @@ def make_plan(
     )
 
 
-def bumped(history: History) -> Bump:
+def expected_bump(history: MemberHistory) -> Bump:
     """Return the bump that the product computes from the snapshot file."""
     after = history.bump(AUTO_REVISIONS)
     return Bump(amount=AUTO_REVISIONS, revision=after.revision, hash_kv=after.hash_kv(after.revision))

@@ -4,14 +4,14 @@ from collections.abc import Callable, Sequence
 
 import pytest
 
-Some = Callable[..., Sequence[int]]
+Sampler = Callable[..., Sequence[int]]
 
 THINNING = 6
 """Keeps the simulator within `make test`'s time."""
 
 
 @pytest.fixture
-def sample(request: pytest.FixtureRequest) -> Some:
+def sample(request: pytest.FixtureRequest) -> Sampler:
     """Return a function that samples a scenario's injection points, or keeps them all with `--all-points`.
 
     The sample starts at ``first``, so that each kind of fault is tested at different points.

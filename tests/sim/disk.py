@@ -82,22 +82,22 @@ class Disk:
     def is_file(self, path: str) -> bool:
         return path in self._files
 
-    def is_folder(self, path: str) -> bool:
-        return bool(self.below(path))
+    def is_dir(self, path: str) -> bool:
+        return bool(self.files_under(path))
 
-    def below(self, directory: str) -> list[str]:
+    def files_under(self, directory: str) -> list[str]:
         """Return the paths of all files under a directory, recursively."""
         after = chr(ord("/") + 1)
         return self._paths[bisect_left(self._paths, f"{directory}/") : bisect_left(self._paths, f"{directory}{after}")]
 
     def remove(self, path: str) -> None:
         """Remove a file or a directory tree, if it exists."""
-        for old in [path, *self.below(path)]:
+        for old in [path, *self.files_under(path)]:
             self._pop(old)
 
     def move(self, path: str, to: str) -> None:
         """Rename a directory or a file. A file replaces an existing target."""
-        for old in [path, *self.below(path)]:
+        for old in [path, *self.files_under(path)]:
             new = to + old.removeprefix(path)
             self._unsynced.discard(new)
             if old in self._unsynced:

@@ -14,7 +14,7 @@ from orchestrator.core.model.outcome import Command
 from orchestrator.core.model.plan import Plan, Reboot
 
 
-class Fate(StrEnum):
+class FaultKind(StrEnum):
     """What goes wrong in a call: the laptop crashes, or the host or the laptop suffers another fault."""
 
     LOST = "lost"  # the call never reaches the host
@@ -23,17 +23,17 @@ class Fate(StrEnum):
     AFTER_SETTLE = "late after settle"  # the call starts after the next laptop has settled
     DIED = "died"  # the action is killed partway
     REBOOTS = "host reboots"
-    VANISHES = "host unreachable"  # temporarily
+    UNREACHABLE = "host unreachable"  # temporarily
     HANGS = "action hangs"  # temporarily, or until its timeout
     FULL = "disk is full"  # the action fails partway
     SLEEPS = "laptop sleeps"  # temporarily, before the call or before an action's response
 
     @property
-    def ends_laptop(self) -> bool:
+    def crashes_laptop(self) -> bool:
         return self in CRASHES
 
 
-CRASHES = (Fate.LOST, Fate.DONE, Fate.LATE, Fate.AFTER_SETTLE, Fate.DIED)
+CRASHES = (FaultKind.LOST, FaultKind.DONE, FaultKind.LATE, FaultKind.AFTER_SETTLE, FaultKind.DIED)
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,14 +45,14 @@ class Fault:
     sleeps.
     """
 
-    kind: Fate
+    kind: FaultKind
     at: int = 1
     after_s: float = 0.0
     for_s: float = 90.0
 
-    def is_heard_late(self, verb: str) -> bool:
+    def delays_response(self, verb: str) -> bool:
         """Return True if the laptop sleeps after it has requested an action, rather than before."""
-        return verb == "act" and self.kind is Fate.SLEEPS and self.at == 2
+        return verb == "act" and self.kind is FaultKind.SLEEPS and self.at == 2
 
 
 Faults = Mapping[int, Fault]
@@ -60,12 +60,12 @@ Faults = Mapping[int, Fault]
 
 
 @dataclass(frozen=True, slots=True)
-class Called:
+class CallRecord:
     """The record of one call to a host."""
 
     verb: str
     host: str
-    what: str
+    name: str
 
 
 OUTSIDE_THE_PLAN = (
@@ -82,49 +82,49 @@ file, or stop an attempt's heartbeat."""
 
 
 @dataclass(slots=True)
-class Line:
+class LaptopLink:
     """One laptop's link to the hosts, which records the calls in order and injects their faults."""
 
     faults: Faults = field(default_factory=dict)
-    calls: list[Called] = field(default_factory=list)
+    calls: list[CallRecord] = field(default_factory=list)
     phase: str = ""
     round_trips: dict[tuple[str, str], set[float]] = field(default_factory=dict)  # start times, by phase and host
-    is_gone: bool = False
+    is_disconnected: bool = False
     sleeps_until_s: float = 0.0
     _laptop: asyncio.Future[Any] | None = None
     _heartbeats: list[asyncio.Task[None]] = field(default_factory=list)
     _detached_tasks: set[asyncio.Task[Any]] = field(default_factory=set)
     _planned_commands: frozenset[tuple[tuple[str, ...], str]] = frozenset()
 
-    def belongs_to(self, laptop: asyncio.Future[Any]) -> None:
+    def attach_laptop(self, laptop: asyncio.Future[Any]) -> None:
         self._laptop = laptop
 
-    def may_run(self, plan: Plan) -> None:
-        self._planned_commands = commands_of(plan)
+    def allow_plan(self, plan: Plan) -> None:
+        self._planned_commands = planned_commands(plan)
 
-    async def next(self, verb: str, host: str, what: str, *, awake: bool = False) -> Fault | None:
+    async def start_call(self, verb: str, host: str, what: str, *, awake: bool = False) -> Fault | None:
         """Record the start of a call and return its fault, if any.
 
         A crashed laptop blocks here forever. A laptop that falls asleep sleeps before this call or, with ``awake``,
         before the next one.
         """
-        if self.is_gone:
+        if self.is_disconnected:
             await asyncio.Event().wait()
-        self.calls.append(Called(verb, host, what))
+        self.calls.append(CallRecord(verb, host, what))
         fault = self.faults.get(len(self.calls) - 1)
-        if fault and fault.kind is Fate.SLEEPS and not fault.is_heard_late(verb):
+        if fault and fault.kind is FaultKind.SLEEPS and not fault.delays_response(verb):
             self.sleeps_until_s = self.now_s() + fault.for_s
         if not awake:
             await self._sleep_until_awake()
         return fault
 
-    def sends(self, host: str) -> None:
+    def count_round_trip(self, host: str) -> None:
         """Count a round trip to a host. Requests that start at the same time count once."""
         self.round_trips.setdefault((self.phase, host), set()).add(self.now_s())
 
-    async def hears(self, verb: str, fault: Fault | None) -> None:
+    async def receive_response(self, verb: str, fault: Fault | None) -> None:
         """Receive an action's response. A laptop that fell asleep after the request receives it on waking."""
-        if fault and fault.is_heard_late(verb):
+        if fault and fault.delays_response(verb):
             self.sleeps_until_s = self.now_s() + fault.for_s
             await self._sleep_until_awake()
 
@@ -142,25 +142,25 @@ class Line:
 
     async def crash(self) -> None:
         """Kill the laptop's process and all its tasks."""
-        self.hang_up()
+        self.disconnect()
         if self._laptop:
             self._laptop.cancel()
         await asyncio.Event().wait()
 
-    def hang_up(self) -> None:
-        self.is_gone = True
+    def disconnect(self) -> None:
+        self.is_disconnected = True
         for task in self._heartbeats:
             task.cancel()
 
-    def beats(self, task: asyncio.Task[None]) -> None:
+    def add_heartbeat(self, task: asyncio.Task[None]) -> None:
         self._heartbeats.append(task)
 
-    def keep(self, task: asyncio.Task[Any]) -> None:
+    def keep_detached(self, task: asyncio.Task[Any]) -> None:
         """Hold a reference to a task that outlives the laptop."""
         self._detached_tasks.add(task)
         task.add_done_callback(self._detached_tasks.discard)
 
-    def shows(self, command: Command) -> bool:
+    def is_planned(self, command: Command) -> bool:
         """Return True if the plan lists this command, or if the command is of a kind that no plan lists."""
         if (command.words, command.script) in self._planned_commands or command.argv[0] in OUTSIDE_THE_PLAN:
             return True
@@ -176,7 +176,7 @@ def _at_any_revision(command: Command) -> tuple[tuple[str, ...], str]:
     return replace(command, values={**command.values, "hash_at": "REVISION"}).words, command.script
 
 
-def commands_of(plan: Plan) -> frozenset[tuple[tuple[str, ...], str]]:
+def planned_commands(plan: Plan) -> frozenset[tuple[tuple[str, ...], str]]:
     """Return every command line that a plan lists, with the text of its script."""
     commands: set[tuple[tuple[str, ...], str]] = set()
     for phase in plan.phases:

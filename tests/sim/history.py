@@ -11,7 +11,7 @@ OLD, RESTORED, HALF, EMPTY = "old", "restored", "half-restored", "empty"
 
 
 @dataclass(frozen=True, slots=True)
-class History:
+class MemberHistory:
     """All writes since the cluster was created. The revision is the number of writes plus ``bumped``.
 
     ``log`` names the raft log that contains the writes. Two members with different logs must never serve at the same
@@ -32,14 +32,14 @@ class History:
         """Return a hash of the writes up to the revision, the compaction and the bump, as etcd does."""
         return zlib.crc32(json.dumps([self.compacted, self.bumped, self.writes[: revision - self.bumped]]).encode())
 
-    def write(self, *texts: str) -> History:
+    def write(self, *texts: str) -> MemberHistory:
         return replace(self, writes=(*self.writes, *texts))
 
-    def in_log(self, log: str) -> History:
+    def with_log(self, log: str) -> MemberHistory:
         """Return the same data in another raft log."""
         return self if log == self.log else replace(self, log=log)
 
-    def shows_hash(self, revision: int) -> bool:
+    def can_hash(self, revision: int) -> bool:
         """Return True if etcd can hash this revision, which must exist and must not be compacted.
 
         A server whose tool supports bumping can also hash the compacted revision itself (etcd 3.6,
@@ -48,7 +48,7 @@ class History:
         oldest = self.compacted if self.bumped else self.compacted + 1
         return oldest <= revision <= self.revision
 
-    def hash_answer(self, revision: int) -> dict[str, object]:
+    def hash_response(self, revision: int) -> dict[str, object]:
         """Return the HashKV response of the peer port."""
         return {
             "header": {"revision": self.revision},
@@ -56,30 +56,30 @@ class History:
             "compact_revision": self.compacted,
         }
 
-    def compact(self, revision: int) -> History:
+    def compact(self, revision: int) -> MemberHistory:
         return replace(self, compacted=max(self.compacted, revision))
 
-    def bump(self, amount: int) -> History:
+    def bump(self, amount: int) -> MemberHistory:
         """Raise the revision and compact all older ones, as `--bump-revision AMOUNT --mark-compacted` does."""
         bumped = replace(self, bumped=self.bumped + amount)
         return bumped.compact(bumped.revision)
 
-    def last(self, key: str) -> str:
+    def latest_value(self, key: str) -> str:
         """Return the newest value of a key. A write is `KEY VALUE`."""
         return next(
             (write.removeprefix(f"{key} ") for write in reversed(self.writes) if write.startswith(f"{key} ")), ""
         )
 
-    def extends(self, older: History) -> bool:
+    def extends(self, older: MemberHistory) -> bool:
         return self.writes[: len(older.writes)] == older.writes
 
 
-def to_file(history: History) -> bytes:
+def to_file(history: MemberHistory) -> bytes:
     """Return the content of a database file or a snapshot. The simulator uses one format for both."""
     return json.dumps([history.cluster_id, history.log, history.writes, history.compacted, history.bumped]).encode()
 
 
 @lru_cache(maxsize=512)
-def from_file(content: bytes) -> History:
+def from_file(content: bytes) -> MemberHistory:
     cluster_id, log, writes, compacted, bumped = json.loads(content)
-    return History(cluster_id, log, tuple(writes), compacted, bumped)
+    return MemberHistory(cluster_id, log, tuple(writes), compacted, bumped)

@@ -9,26 +9,26 @@ from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from typing import Protocol
 
-from tests.sim.acts import Acts, Call
-from tests.sim.clock import FOR_EVER_S
+from tests.sim.actions import HostActions, ScriptCall
+from tests.sim.clock import FOREVER_S
 from tests.sim.disk import Disk
-from tests.sim.history import EMPTY, HALF, RESTORED, History, from_file, to_file
-from tests.sim.units import DOCKER, KUBELET, SOCKET, Units
+from tests.sim.history import EMPTY, HALF, RESTORED, MemberHistory, from_file, to_file
+from tests.sim.units import DOCKER, KUBELET, SOCKET, SimUnits
 
 STATE = "/var/lib/orchestrator"
 VOLUME = "/mnt/master-pd"
 DATA = f"{VOLUME}/etcd"
 MEMBER = f"{DATA}/member"
 DB, WAL = f"{MEMBER}/snap/db", f"{MEMBER}/wal/0.wal"
-ARMED = f"{DATA}/restore.db"
+RESTORE_DB = f"{DATA}/restore.db"
 BOOT_S = 20.0
-DOCKER_ASKED_EVERY_S = 5
+DOCKER_CLIENT_INTERVAL_S = 5
 POD_S, RESTORE_S = 1.0, 2.0
-LATE_API_LIVES_S = 20.0
+LATE_API_LIFETIME_S = 20.0
 
 
 @dataclass(frozen=True, slots=True)
-class Vendor:
+class VendorBehaviour:
     """Undocumented behaviour of the vendor's software. The defaults are the worst case."""
 
     ignores_restore: bool = False
@@ -42,12 +42,12 @@ class Vendor:
     idle: bool = False  # the manual strategy restores, so the vendor's software does not
 
 
-class Witness(Protocol):
+class HostObserver(Protocol):
     """Receives the host events that violate an invariant if they occur at the wrong time."""
 
-    def etcd_starts(self, host: SimHost) -> None: ...
+    def on_etcd_start(self, host: SimHost) -> None: ...
 
-    def act_begins(self, host: str, call: Call) -> None: ...
+    def on_action_start(self, host: str, call: ScriptCall) -> None: ...
 
 
 @dataclass(slots=True)
@@ -56,7 +56,7 @@ class Pod:
 
     ready_at_s: float
     restores: bool
-    etcd: History | None = None
+    etcd: MemberHistory | None = None
 
 
 @dataclass(slots=True)
@@ -70,13 +70,13 @@ class ApiServer:
 class SimHost:
     """A master or a worker. Its state changes only through ``reboot``, clock ticks and the scripts that it runs."""
 
-    def __init__(self, name: str, *, is_master: bool, vendor: Vendor, witness: Witness) -> None:
+    def __init__(self, name: str, *, is_master: bool, vendor: VendorBehaviour, witness: HostObserver) -> None:
         self.name = name
         self.is_master = is_master
         self.vendor = vendor
         self.disk = Disk()
-        self.units = Units(self.disk)
-        self.acts = Acts(self.disk, STATE, lambda call: witness.act_begins(name, call))
+        self.units = SimUnits(self.disk)
+        self.actions = HostActions(self.disk, STATE, lambda call: witness.on_action_start(name, call))
         self.pod: Pod | None = None
         self.api: ApiServer | None = None
         self.is_up = True
@@ -84,18 +84,18 @@ class SimHost:
         self.booted_at_s = 0.0
         self.alive_at_s = 0.0
         self.pods_since_s = 0.0
-        self.works_on_data = ""
+        self.data_step = ""
         self._boots_at_s = 0.0
         self.first_inode = 0
         self._observer = witness
 
     @property
-    def answers(self) -> bool:
+    def responds(self) -> bool:
         """Return True if the laptop can reach this host."""
         return self.is_up and self.is_reachable
 
     @property
-    def etcd(self) -> History | None:
+    def etcd(self) -> MemberHistory | None:
         return self.pod.etcd if self.pod else None
 
     @property
@@ -103,7 +103,7 @@ class SimHost:
         """Return the raft log that this host's etcd serves, or an empty string if etcd is not running."""
         return self.pod.etcd.log if self.pod and self.pod.etcd else ""
 
-    def set_etcd(self, history: History) -> None:
+    def set_etcd(self, history: MemberHistory) -> None:
         """Set the data of a running member."""
         assert self.pod
         self.pod.etcd = history
@@ -117,9 +117,9 @@ class SimHost:
     def was_stopped_by_run(self) -> bool:
         """Return True if the run that holds the host has started to stop Docker, and etcd is not running."""
         steps = f"{STATE}/{self.disk.text(f'{STATE}/hold')}/steps/down.unit.docker"
-        return self.etcd is None and any(path.endswith("/started") for path in self.disk.below(steps))
+        return self.etcd is None and any(path.endswith("/started") for path in self.disk.files_under(steps))
 
-    def known(self) -> History | None:
+    def member_data(self) -> MemberHistory | None:
         """Return the data in this master's member directory, whether or not etcd is running."""
         if self.etcd:
             return self.etcd
@@ -128,7 +128,7 @@ class SimHost:
         except ValueError:  # incomplete
             return None
 
-    def load(self, member: str) -> History:
+    def load(self, member: str) -> MemberHistory:
         """Return the data that etcd reads from a member directory. Without a WAL, etcd starts with wrong data."""
         history = from_file(self.disk.read(f"{member}/snap/db"))
         if not self.disk.is_file(f"{member}/wal/0.wal"):
@@ -136,31 +136,31 @@ class SimHost:
         return replace(history, log=self.disk.text(f"{member}/wal/0.wal"))
 
     @contextmanager
-    def at_work(self, step: str) -> Iterator[None]:
+    def working_on_data(self, step: str) -> Iterator[None]:
         """Mark the period in which an action reads or changes etcd's files."""
-        self.works_on_data = step
+        self.data_step = step
         try:
             yield
         finally:
-            self.works_on_data = ""
+            self.data_step = ""
 
     # --- power ------------------------------------------------------------------------------------------
 
-    def reboot(self, now_s: float, *, in_good_order: bool = False) -> None:
+    def reboot(self, now_s: float, *, graceful: bool = False) -> None:
         """Kill all processes at once, and boot ``BOOT_S`` seconds later."""
         self._stop_pod()
         self.api = None
         self.pods_since_s = now_s
-        if not in_good_order:
+        if not graceful:
             self.disk.cut_power()
-        self.acts.power_off()
+        self.actions.power_off()
         self.units.power_off()
-        self.works_on_data = ""
+        self.data_step = ""
         self.is_up = False
         self._boots_at_s = now_s + BOOT_S
 
     def destroy(self) -> None:
-        self.reboot(FOR_EVER_S)
+        self.reboot(FOREVER_S)
 
     def tick(self, now_s: float) -> None:
         """Let one second pass."""
@@ -169,8 +169,8 @@ class SimHost:
                 return
             self.is_up, self.booted_at_s = True, now_s
             self.units.boot(now_s)
-        self.units.supervise(now_s, docker_is_asked_for=int(now_s) % DOCKER_ASKED_EVERY_S == 0)
-        self.end_containers()
+        self.units.supervise(now_s, docker_has_client=int(now_s) % DOCKER_CLIENT_INTERVAL_S == 0)
+        self.stop_containers()
         if not self.is_master:
             return
         if self.pod is None and self.units.is_active(DOCKER) and self.units.is_active(KUBELET):
@@ -180,7 +180,7 @@ class SimHost:
         elif self.pod and self.pod.etcd and self.api is None and self.units.is_active(KUBELET):
             self.api = ApiServer(self.pod.etcd.log)
 
-    def end_containers(self) -> None:
+    def stop_containers(self) -> None:
         """Stop the containers if Docker has stopped, unless live-restore is set."""
         if self.pod and not self.units.is_active(DOCKER) and not self.vendor.live_restore:
             if self.vendor.late_api_s is not None:
@@ -188,7 +188,7 @@ class SimHost:
             self._stop_pod()
             self._stop_api()
 
-    def end_etcd(self) -> None:
+    def kill_etcd(self) -> None:
         """Kill etcd with a signal, regardless of Docker."""
         if self.etcd:
             self._stop_pod()
@@ -202,7 +202,7 @@ class SimHost:
 
         if self.is_up and not self.api and not self.pod:
             self.api = late
-            asyncio.get_running_loop().call_later(LATE_API_LIVES_S, exit_without_etcd)
+            asyncio.get_running_loop().call_later(LATE_API_LIFETIME_S, exit_without_etcd)
 
     def _stop_api(self) -> None:
         if self.api and self.vendor.api_outlives:
@@ -218,34 +218,34 @@ class SimHost:
     # --- the pod ----------------------------------------------------------------------------------------
 
     def _start_pod(self, now_s: float) -> None:
-        restores = self.disk.is_file(ARMED) and not self.vendor.ignores_restore
+        restores = self.disk.is_file(RESTORE_DB) and not self.vendor.ignores_restore
         self.pod = Pod(now_s + (RESTORE_S if restores else POD_S), restores)
-        self._observer.etcd_starts(self)
+        self._observer.on_etcd_start(self)
         if restores:
             if self.vendor.keeps_old_data and self.disk.is_file(DB):
                 self.disk.move(MEMBER, f"{DATA}/member.old-{int(now_s)}")
             self.disk.remove(MEMBER)
-            self.disk.create(DB, self.disk.read(ARMED))  # incomplete: the WAL is written last
+            self.disk.create(DB, self.disk.read(RESTORE_DB))  # incomplete: the WAL is written last
 
     def _run_etcd(self, pod: Pod) -> None:
         try:
-            if pod.restores and self.disk.is_file(ARMED):
+            if pod.restores and self.disk.is_file(RESTORE_DB):
                 self._restore()
             if not self.disk.is_file(DB):
-                self.disk.create(DB, to_file(History("new", EMPTY, ())))
+                self.disk.create(DB, to_file(MemberHistory("new", EMPTY, ())))
                 self.disk.create(WAL, EMPTY)
             pod.etcd = self.load(MEMBER)
         except ValueError:  # a partial snapshot or a damaged database: the pod exits and restarts
             self.pod = None
 
     def _restore(self) -> None:
-        snapshot = self.disk.read(ARMED)
+        snapshot = self.disk.read(RESTORE_DB)
         old = from_file(snapshot)
         token = f"{zlib.crc32(snapshot):x}" if self.vendor.fresh_token else old.cluster_id
         self.disk.write(DB, to_file(replace(old, cluster_id=token, log=RESTORED)))
         self.disk.create(WAL, RESTORED)
         if not self.vendor.leaves_restore_db:
-            self.disk.remove(ARMED)
+            self.disk.remove(RESTORE_DB)
 
     def _stop_pod(self) -> None:
         """Stop the pod, whatever the cause. The member keeps all acknowledged writes for its next start."""

@@ -9,10 +9,10 @@ from dataclasses import dataclass
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.plans.leave_out import leave_out
 from orchestrator.core.runs.down import Component
-from tests.sim.acts import Call
-from tests.sim.history import OLD, RESTORED, History
-from tests.sim.hooks import Ledger
-from tests.sim.host import ARMED, DB, MEMBER, STATE, VOLUME, WAL, SimHost
+from tests.sim.actions import ScriptCall
+from tests.sim.history import OLD, RESTORED, MemberHistory
+from tests.sim.hooks import HookLedger
+from tests.sim.host import DB, MEMBER, RESTORE_DB, STATE, VOLUME, WAL, SimHost
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,13 +30,13 @@ class _DiskState:
         return self.is_kept and not self.is_held
 
 
-TAKES_BACK = ("abort", "rollback")
-SHARING = 5
+REVERTING_KINDS = ("abort", "rollback")
+SHARED_ETCD_SIZE = 5
 """In a cluster of this size, each API server uses all members. In other clusters, it uses only the local member."""
 
 
 @dataclass(slots=True)
-class Undo:
+class UndoRun:
     """A run that aborts, rolls back or finishes another run."""
 
     kind: str
@@ -44,80 +44,80 @@ class Undo:
     seen_equal: bool = False
 
 
-class Witness:
+class InvariantChecker:
     """Observe all masters and record each violation once.
 
     ``allows_late`` is true if the operator lets a quorum continue without late masters.
     """
 
-    def __init__(self, snapshot: History, snapshot_file: bytes, live: History, size: int) -> None:
+    def __init__(self, snapshot: MemberHistory, snapshot_file: bytes, live: MemberHistory, size: int) -> None:
         self.allows_late = False
         self._size = size
         self._snapshot = snapshot
         self._snapshot_file = snapshot_file
         self._live = live
         self._masters: tuple[SimHost, ...] = ()
-        self.hooks = Ledger(None, self.accuse, self._serving)
+        self.hooks = HookLedger(None, self.report_violation, self._serving)
         self.violations: dict[str, None] = {}
         self.commands = 0
         self._disks: dict[str, _DiskState] = {}
         self._started_actions: set[str] = set()
         self._runs: list[str] = []
-        self._undos: dict[str, Undo] = {}
+        self._undos: dict[str, UndoRun] = {}
         self._removal_started = False
         self._last_state: tuple[object, ...] = ()
         self._plans: list[Plan] = []
         self.byzantine = ""
 
     def watch(self, masters: Iterable[SimHost]) -> None:
-        self._masters = tuple(host for host in masters if not self.distrusts(host.name))
+        self._masters = tuple(host for host in masters if not self.is_byzantine(host.name))
 
-    def distrusts(self, host: str) -> bool:
+    def is_byzantine(self, host: str) -> bool:
         """Return True if the host is Byzantine. Violations on such a host do not count."""
         return host == self.byzantine
 
-    def concerns_liar(self, violation: str) -> bool:
+    def concerns_byzantine_host(self, violation: str) -> bool:
         return bool(self.byzantine) and re.search(rf"(^|: ){self.byzantine}\b", violation) is not None
 
     def _serving(self) -> list[str]:
         return [host.name for host in self._masters if host.etcd]
 
-    def makes(self, plan: Plan) -> None:
+    def register_plan(self, plan: Plan) -> None:
         """Register a plan that the operator has made and confirmed."""
         self._plans.append(plan)
 
-    def resumes(self, plan: Plan) -> None:
+    def check_resumed_plan(self, plan: Plan) -> None:
         """Check that a plan read from the hosts is one that the operator made, apart from masters lost since."""
         gone = [host.name for host in plan.inventory.left_out]
         if all(registered.run != plan.run or leave_out(registered, gone) != plan for registered in self._plans):
-            self.accuse(f"run {plan.run} resumes with a plan that the operator never made")
+            self.report_violation(f"run {plan.run} resumes with a plan that the operator never made")
 
-    def accuse(self, violation: str) -> None:
-        if not self.concerns_liar(violation):
+    def report_violation(self, violation: str) -> None:
+        if not self.concerns_byzantine_host(violation):
             self.violations[violation] = None
 
-    def ran(self, command: tuple[str, ...], shown: bool) -> None:
+    def record_command(self, command: tuple[str, ...], shown: bool) -> None:
         """Count a command, and report a violation if the plan does not list it."""
         self.commands += 1
         if not shown:
-            self.accuse(f"a command ran that the plan does not list: {' '.join(command)}")
+            self.report_violation(f"a command ran that the plan does not list: {' '.join(command)}")
 
-    def command_ends(self, down: Mapping[str, Sequence[str]]) -> None:
+    def check_final_output(self, down: Mapping[str, Sequence[str]]) -> None:
         """Check that a command's final output names every held master, and that master's etcd if it is stopped."""
         for host in self._masters:
             reported = down.get(host.name, ())
-            if Component.UNKNOWN in reported or not host.answers or not host.disk.is_file(f"{STATE}/hold"):
+            if Component.UNKNOWN in reported or not host.responds or not host.disk.is_file(f"{STATE}/hold"):
                 continue
             if not reported:
-                self.accuse(f"{host.name}: a command exits without reporting that the host is held")
+                self.report_violation(f"{host.name}: a command exits without reporting that the host is held")
             elif host.was_stopped_by_run and Component.ETCD not in reported:
-                self.accuse(f"{host.name}: a command exits without reporting that the host's etcd is down")
+                self.report_violation(f"{host.name}: a command exits without reporting that the host's etcd is down")
 
-    def act_begins(self, host: str, call: Call) -> None:
+    def on_action_start(self, host: str, call: ScriptCall) -> None:
         """Check that an action runs once per attempt, and that only one run at a time changes the cluster."""
         marker = f"{host}: {call.run} {call.step} {call.attempt}"
         if marker in self._started_actions:
-            self.accuse(f"an action runs twice: {marker}")
+            self.report_violation(f"an action runs twice: {marker}")
         self._started_actions.add(marker)
         if not call.step.startswith(("claim.", "attempt.")):
             self._check_single_active_run(call.run)
@@ -126,15 +126,15 @@ class Witness:
             undo.undone == call.run and undo.kind != "finish" and self._is_marked_undone(host, call.run)
             for undo in self._undos.values()
         ):
-            self.accuse(f"{host}: {call.step} starts although its run was undone")
+            self.report_violation(f"{host}: {call.step} starts although its run was undone")
 
-    def takes_over(self, plan: Plan, undone: str) -> None:
+    def register_undo(self, plan: Plan, undone: str) -> None:
         """Register a run that undoes or finishes another run, before it starts."""
-        self._undos[plan.run] = Undo(plan.kind, undone)
+        self._undos[plan.run] = UndoRun(plan.kind, undone)
 
     @property
-    def is_taken_back(self) -> bool:
-        return any(undo.kind in TAKES_BACK for undo in self._undos.values())
+    def is_undone(self) -> bool:
+        return any(undo.kind in REVERTING_KINDS for undo in self._undos.values())
 
     def _is_marked_undone(self, host: str, run: str) -> bool:
         return any(master.name == host and master.disk.is_file(f"{STATE}/{run}/undone") for master in self._masters)
@@ -145,28 +145,28 @@ class Witness:
         if run not in self._runs and (not self._runs or undo):
             self._runs.append(run)
         if self._runs[-1] != run:
-            self.accuse(f"two runs are active at once: {' and '.join(sorted({run, *self._runs}))}")
+            self.report_violation(f"two runs are active at once: {' and '.join(sorted({run, *self._runs}))}")
 
-    def _check_removal(self, call: Call) -> None:
+    def _check_removal(self, call: ScriptCall) -> None:
         """Check that finish removes the old data only after it has seen that all members agree."""
         undo = self._undos.get(call.run)
         if undo and undo.kind == "finish" and call.step.startswith("release.remove"):
             self._removal_started = True
             if not undo.seen_equal:
-                self.accuse("finish removes the old data before all members agree")
+                self.report_violation("finish removes the old data before all members agree")
 
-    def etcd_starts(self, host: SimHost) -> None:
+    def on_etcd_start(self, host: SimHost) -> None:
         """Check the start of an etcd pod, before the pod changes anything."""
-        if self.distrusts(host.name):
+        if self.is_byzantine(host.name):
             return
-        if host.works_on_data:
-            self.accuse(f"{host.name}: etcd starts while {host.works_on_data} is working on its data")
-        if host.disk.is_file(ARMED):
-            self.hooks.starts_restore(master.name for master in self._masters)
+        if host.data_step:
+            self.report_violation(f"{host.name}: etcd starts while {host.data_step} is working on its data")
+        if host.disk.is_file(RESTORE_DB):
+            self.hooks.check_restore_start(master.name for master in self._masters)
             if not self._all_are_committed():
-                self.accuse(f"{host.name} starts its restore before all masters are committed")
+                self.report_violation(f"{host.name} starts its restore before all masters are committed")
         elif self._disk_state(host).is_kept and not self.is_committed(host) and not self._all_have_old_data():
-            self.accuse(f"{host.name}: etcd starts on the old data after it was set aside")
+            self.report_violation(f"{host.name}: etcd starts on the old data after it was set aside")
 
     def _all_are_committed(self) -> bool:
         return all(self.is_committed(master) for master in self._on_time())
@@ -182,46 +182,46 @@ class Witness:
 
     def _all_have_old_data(self) -> bool:
         """Return True if a run was undone and every master can start only from its old data."""
-        return self.is_taken_back and all(self._starts_from_old_data(master) for master in self._masters)
+        return self.is_undone and all(self._starts_from_old_data(master) for master in self._masters)
 
     def _starts_from_old_data(self, host: SimHost) -> bool:
-        return not host.disk.is_file(ARMED) and host.disk.is_file(DB) and self._is_old(host, MEMBER)
+        return not host.disk.is_file(RESTORE_DB) and host.disk.is_file(DB) and self._is_old(host, MEMBER)
 
     def is_committed(self, host: SimHost) -> bool:
         """Return True if the expected snapshot is scheduled or already restored on the host."""
-        if host.disk.is_file(ARMED):
-            return host.disk.read(ARMED) == self._snapshot_file
-        history = host.known()
+        if host.disk.is_file(RESTORE_DB):
+            return host.disk.read(RESTORE_DB) == self._snapshot_file
+        history = host.member_data()
         return history is not None and history.log == RESTORED
 
-    def look(self) -> None:
+    def check(self) -> None:
         """Check the invariants on all masters. This runs after every command and every second."""
         self._record_agreement()
         state = (
             self._removal_started,
             len(self._undos),
-            *((master.disk.changes, master.log, master.works_on_data, master.api is None) for master in self._masters),
+            *((master.disk.changes, master.log, master.data_step, master.api is None) for master in self._masters),
         )
         if state == self._last_state:
             return
         self._last_state = state
         logs = {host.etcd.log for host in self._on_time() if host.etcd}
         if len(logs) > 1:
-            self.accuse(f"members with different histories serve at once: {' and '.join(sorted(logs))}")
+            self.report_violation(f"members with different histories serve at once: {' and '.join(sorted(logs))}")
         for host in self._masters:
-            backends = self._masters if self._size == SHARING else (host,)
+            backends = self._masters if self._size == SHARED_ETCD_SIZE else (host,)
             if host.api and any(master.etcd and master.etcd.log != host.api.cached_log for master in backends):
-                self.accuse(f"{host.name}: an old API server serves a stale cache over different data")
-            if host.works_on_data and host.etcd:
-                self.accuse(f"{host.name}: {host.works_on_data} is working on the data of a running etcd")
+                self.report_violation(f"{host.name}: an old API server serves a stale cache over different data")
+            if host.data_step and host.etcd:
+                self.report_violation(f"{host.name}: {host.data_step} is working on the data of a running etcd")
             if host.vendor.idle and not host.etcd and host.disk.is_file(DB) and not host.disk.is_file(WAL):
-                self.accuse(f"{host.name}: the member directory is incomplete")
+                self.report_violation(f"{host.name}: the member directory is incomplete")
             if self._disk_state(host).is_free and not (self._all_are_committed() or self._all_have_old_data()):
-                self.accuse(f"{host.name} is free to start before all masters are committed")
+                self.report_violation(f"{host.name} is free to start before all masters are committed")
             if not (
                 self._removal_started or self._disk_state(host).has_old_data or (host.etcd and host.etcd.log == OLD)
             ):
-                self.accuse(f"{host.name}: no complete copy of the old data exists")
+                self.report_violation(f"{host.name}: no complete copy of the old data exists")
 
     def _record_agreement(self) -> None:
         """Record, for each finish, whether all members have served identical data since it started."""
@@ -233,10 +233,12 @@ class Witness:
         """Return the state of a host's disk, which is cached until the disk changes."""
         state = self._disks.get(host.name)
         if state is None or state.changes != host.disk.changes:
-            databases = [path for path in host.disk.below(VOLUME) if path.endswith("/snap/db") and ".part" not in path]
+            databases = [
+                path for path in host.disk.files_under(VOLUME) if path.endswith("/snap/db") and ".part" not in path
+            ]
             state = self._disks[host.name] = _DiskState(
                 changes=host.disk.changes,
-                is_kept=any(path.endswith("/kept") for path in host.disk.below(STATE)),
+                is_kept=any(path.endswith("/kept") for path in host.disk.files_under(STATE)),
                 is_held=host.disk.is_file(f"{STATE}/hold"),
                 has_old_data=any(self._is_old(host, path.removesuffix("/snap/db")) for path in databases),
             )
@@ -250,6 +252,6 @@ class Witness:
         return history.log == OLD and history.extends(self._live)
 
 
-def is_restored(history: History | None, snapshot: History) -> bool:
+def is_restored(history: MemberHistory | None, snapshot: MemberHistory) -> bool:
     """Return True if a member has the snapshot's data, later writes, and nothing else."""
     return history is not None and history.log == RESTORED and history.extends(snapshot)

@@ -11,43 +11,43 @@ from typing import Any, cast
 
 from orchestrator.adapters.clock import SystemClock
 from orchestrator.adapters.source import BytesSource, RemoteSource
-from orchestrator.app.cluster import Cluster
-from orchestrator.app.down import add_what_is_down, down_in_run
-from orchestrator.app.history import find_run
-from orchestrator.app.resumable import prepare_resume
-from orchestrator.app.running import coordinate
-from orchestrator.app.takeover import find_predecessor, refuse_open_run, take_over_from
-from orchestrator.app.undo import Kind, fenced, plan_undo
+from orchestrator.app.restore.undo import Kind, fenced, plan_undo
+from orchestrator.app.runs.execute import coordinate
+from orchestrator.app.runs.history import find_run
+from orchestrator.app.runs.outage import add_what_is_down, down_in_run
+from orchestrator.app.runs.resumable import prepare_resume
+from orchestrator.app.runs.takeover import find_predecessor, refuse_open_run, take_over_from
+from orchestrator.app.session.cluster import Cluster
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.hooks import LocalHook
-from orchestrator.core.model.outcome import Command, Ended, Outcome
+from orchestrator.core.model.outcome import ActionOutcome, ActionResult, Command
 from orchestrator.core.model.plan import Pause, Plan, Push
 from orchestrator.core.plans.volumes import ANSWER_FLAG
 from orchestrator.core.report.outlook import Outlook, outlook
 from orchestrator.core.runs.result import Result
-from orchestrator.core.text import whole_number
+from orchestrator.core.text import to_int
 from orchestrator.engine.coordinator import Coordinator
 from orchestrator.engine.hooks import Hooks
-from orchestrator.errors import HaltedError, OrchestratorError, ours
-from orchestrator.etcd.frozen import canonical_json
-from orchestrator.ports import Connections, Source
+from orchestrator.errors import HaltedError, OrchestratorError, suggest_command
+from orchestrator.frozen import canonical_json
+from orchestrator.ports import Connections, PushSource
 from tests.sim.clock import VirtualClock
 from tests.sim.cluster import OBSERVED, SNAPSHOT_FILE, with_data_entries
-from tests.sim.faults import Fate, Faults, Line
-from tests.sim.hooks import LAPTOP, TAKES_S
+from tests.sim.faults import FaultKind, Faults, LaptopLink
+from tests.sim.hooks import HOOK_DURATION_S, LAPTOP
 from tests.sim.remote import SimRemote
 from tests.sim.world import World
 from tests.support import builders
 
 
 @dataclass(frozen=True, slots=True)
-class Ending:
+class LaptopSession:
     """How one laptop's command ended: with a result, with an error, or in a crash (neither).
 
     ``run`` is the id of the undo that the laptop planned, if any. ``plan`` is the plan that it executed.
     """
 
-    line: Line
+    link: LaptopLink
     result: Result | None = None
     error: OrchestratorError | None = None
     run: str = ""
@@ -58,45 +58,47 @@ class Ending:
         return self.result is not None
 
 
-async def restore(world: World, plan: Plan, faults: Faults | None = None) -> Ending:
+async def restore(world: World, plan: Plan, faults: Faults | None = None) -> LaptopSession:
     """Run a plan for the first time."""
-    world.witness.makes(plan)
+    world.checker.register_plan(plan)
     return await _run_on_new_laptop(world, faults or {}, lambda laptop: laptop.begin(plan))
 
 
-async def resume(world: World, run: str, faults: Faults | None = None, answers: frozenset[str] = frozenset()) -> Ending:
+async def resume(
+    world: World, run: str, faults: Faults | None = None, answers: frozenset[str] = frozenset()
+) -> LaptopSession:
     """Resume a run from another laptop, which finds the run on the hosts and leaves out lost hosts."""
     return await _run_on_new_laptop(world, faults or {}, lambda laptop: laptop.resume(run), answers)
 
 
-async def gives_word(world: World, run: str, session: Ending) -> frozenset[str]:
+async def confirm_hook_if_asked(world: World, run: str, session: LaptopSession) -> frozenset[str]:
     """Return the flags for the next command. If the last error asks for it, the operator confirms the hook first."""
     if session.error is None or f"resume with {ANSWER_FLAG} once" not in session.error.message:
         return frozenset()
-    await world.witness.hooks.look(run)
+    await world.checker.hooks.confirm_done(run)
     return frozenset((ANSWER_FLAG,))
 
 
-def never_began(error: OrchestratorError) -> bool:
+def never_started(error: OrchestratorError) -> bool:
     """Return True if no host knows the run, or no host has its plan."""
     return error.message.endswith("on any host") or "has not begun" in error.message
 
 
-async def take_back(
+async def undo_run(
     world: World, kind: Kind, run: str | None, faults: Faults | None = None, overrides: frozenset[str] = frozenset()
-) -> Ending:
+) -> LaptopSession:
     """Abort, roll back or finish a run from another laptop."""
     return await _run_on_new_laptop(world, faults or {}, lambda laptop: laptop.take_back(kind, run, overrides))
 
 
-async def take_over(world: World, plan: Plan, run: str) -> Ending:
+async def take_over(world: World, plan: Plan, run: str) -> LaptopSession:
     """Run a new restore that takes over from ``run``."""
     return await _run_on_new_laptop(world, {}, lambda laptop: laptop.take_over(plan, run))
 
 
 async def status(world: World, run: str) -> Outlook:
     """Return what `status` reports about a run."""
-    cluster = _Laptop(world, Line(), frozenset()).cluster()
+    cluster = _Laptop(world, LaptopLink(), frozenset()).cluster()
     state = await find_run(cluster, run)
     plan = await state.plan(cluster)
     return outlook(plan, state.records, state.claims, state.undone_by, down=await down_in_run(cluster, state, plan))
@@ -107,22 +109,22 @@ async def _run_on_new_laptop(
     faults: Faults,
     work: Callable[[_Laptop], Awaitable[Result]],
     answers: frozenset[str] = frozenset(),
-) -> Ending:
-    laptop = _Laptop(world, Line(faults), answers)
+) -> LaptopSession:
+    laptop = _Laptop(world, LaptopLink(faults), answers)
     task = asyncio.ensure_future(laptop.command(work))
-    laptop.link.belongs_to(task)
+    laptop.link.attach_laptop(task)
     try:
-        return Ending(laptop.link, result=await task, run=laptop.run, plan=laptop.plan)
+        return LaptopSession(laptop.link, result=await task, run=laptop.run, plan=laptop.plan)
     except asyncio.CancelledError:
-        return Ending(laptop.link, run=laptop.run)
+        return LaptopSession(laptop.link, run=laptop.run)
     except OrchestratorError as error:
-        return Ending(laptop.link, error=error, run=laptop.run, plan=laptop.plan)
+        return LaptopSession(laptop.link, error=error, run=laptop.run, plan=laptop.plan)
     finally:
-        laptop.link.hang_up()
+        laptop.link.disconnect()
 
 
 class _Laptop:
-    def __init__(self, world: World, link: Line, answers: frozenset[str]) -> None:
+    def __init__(self, world: World, link: LaptopLink, answers: frozenset[str]) -> None:
         world.laptops += 1
         self.world = world
         self.link = link
@@ -145,7 +147,7 @@ class _Laptop:
     def _check_reported_outage(self, down: Mapping[str, Sequence[str]] | None) -> None:
         """Check the reported outage, unless the laptop could not query the hosts or a host may have lied."""
         if down is not None and self.world.byzantine is None and not self.link.faults:
-            self.world.witness.command_ends(down)
+            self.world.checker.check_final_output(down)
 
     async def begin(self, plan: Plan) -> Result:
         return await self.run_attempt(plan, 1)
@@ -153,8 +155,8 @@ class _Laptop:
     async def run_attempt(self, plan: Plan, attempt: int, stored: Plan | None = None) -> Result:
         """Run one attempt, as the product's ``run_plan`` does."""
         self.plan = plan
-        self.link.may_run(plan)
-        self.world.witness.allows_late |= bool(self.world.late)
+        self.link.allow_plan(plan)
+        self.world.checker.allows_late |= bool(self.world.late)
         name = f"{attempt}-{self.world.laptops:06x}"
         coordinator = Coordinator(
             plan=plan,
@@ -177,7 +179,7 @@ class _Laptop:
     async def resume(self, run: str) -> Result:
         """Resume a run as the product does: the hosts record what is done and which attempt is next."""
         loaded, plan = await prepare_resume(self.cluster(), run)
-        self.world.witness.resumes(loaded.plan)
+        self.world.checker.check_resumed_plan(loaded.plan)
         return await self.run_attempt(plan, loaded.state.newest_attempt + 1, loaded.plan)
 
     async def take_over(self, plan: Plan, run: str) -> Result:
@@ -188,16 +190,16 @@ class _Laptop:
         views = {name: with_data_entries(view, self.world.hosts[name]) for name, view in observation.views.items()}
         plan = take_over_from(predecessor, plan, cluster, views)
         self.run = plan.run
-        self.world.witness.makes(plan)
-        self.world.witness.takes_over(plan, run)
+        self.world.checker.register_plan(plan)
+        self.world.checker.register_undo(plan, run)
         return await self.run_attempt(plan, 1)
 
     async def take_back(self, kind: Kind, run: str | None, overrides: frozenset[str]) -> Result:
         """Plan and run an undo, as `orchestrator abort`, `rollback` and `finish` do after the plan is confirmed."""
         plan = await fenced(await plan_undo(self.cluster(), kind, run, overrides))
         self.run = plan.run
-        self.world.witness.makes(plan)
-        self.world.witness.takes_over(plan, plan.undoes)
+        self.world.checker.register_plan(plan)
+        self.world.checker.register_undo(plan, plan.undoes)
         return await self.run_attempt(plan, 1)
 
     def cluster(self) -> Cluster:
@@ -212,47 +214,47 @@ class _Laptop:
         )
 
     async def _stop_heartbeats(self, plan: Plan, attempt: str) -> None:
-        if not self.link.is_gone:
+        if not self.link.is_disconnected:
             masters = [name for name in plan.masters if name not in self.world.late]
             end = Script(file="claim/end_heartbeat.sh").command(builders.scripts()["claim/end_heartbeat.sh"])
-            await asyncio.gather(*(self.remotes[name].act("attempt.end", attempt, end) for name in masters))
+            await asyncio.gather(*(self.remotes[name].run_action("attempt.end", attempt, end) for name in masters))
 
     async def _confirm_pause(self, pause: Pause) -> bool:
         """Act as the operator in a pause: wait ``pause_s`` seconds, do the work, and confirm."""
         await asyncio.sleep(self.world.pause_s)
-        if self.world.in_the_pause:
-            self.world.in_the_pause(self.world)
+        if self.world.during_pause:
+            self.world.during_pause(self.world)
         return True
 
-    async def _run_local_hook(self, hook: LocalHook, name: str) -> Outcome:
+    async def _run_local_hook(self, hook: LocalHook, name: str) -> ActionOutcome:
         """Run a hook on this laptop. The laptop may crash before, during or after the hook."""
-        fault = await self.link.next("hook", LAPTOP, name, awake=True)
-        fault_kind, ledger = fault.kind if fault else None, self.world.witness.hooks
-        if fault_kind is Fate.LOST:
+        fault = await self.link.start_call("hook", LAPTOP, name, awake=True)
+        fault_kind, ledger = fault.kind if fault else None, self.world.checker.hooks
+        if fault_kind is FaultKind.LOST:
             await self.link.crash()
-        execution = ledger.begins(hook.argv, hook.env, LAPTOP)
-        task = asyncio.create_task(ledger.work(execution, lambda: asyncio.sleep(TAKES_S)))
-        self.link.keep(task)
-        if fault_kind in (Fate.LATE, Fate.AFTER_SETTLE, Fate.DIED):
-            await asyncio.sleep(TAKES_S / 2)
-            if fault_kind is Fate.DIED:
+        execution = ledger.record_start(hook.argv, hook.env, LAPTOP)
+        task = asyncio.create_task(ledger.execute(execution, lambda: asyncio.sleep(HOOK_DURATION_S)))
+        self.link.keep_detached(task)
+        if fault_kind in (FaultKind.LATE, FaultKind.AFTER_SETTLE, FaultKind.DIED):
+            await asyncio.sleep(HOOK_DURATION_S / 2)
+            if fault_kind is FaultKind.DIED:
                 task.cancel()
             await self.link.crash()
         await asyncio.wait({task})
-        code = 1 if fault_kind is Fate.FULL else task.result()
+        code = 1 if fault_kind is FaultKind.FULL else task.result()
         execution.code = code
-        if fault_kind is Fate.DONE:
+        if fault_kind is FaultKind.DONE:
             await self.link.crash()
-        return Outcome(Ended.FAILED if code else Ended.DONE, code)
+        return ActionOutcome(ActionResult.FAILED if code else ActionResult.DONE, code)
 
-    async def _open_source(self, push: Push) -> Source:
+    async def _open_source(self, push: Push) -> PushSource:
         if not push.source_host:
             return BytesSource(SNAPSHOT_FILE)
         remote = self.remotes[push.source_host]
-        output = await remote.look(Command(("stat", "-c", "%s", push.source_path)))
-        size_bytes = whole_number(output.text, -1)
+        output = await remote.query(Command(("stat", "-c", "%s", push.source_path)))
+        size_bytes = to_int(output.text, -1)
         if output.exit_code != 0 or size_bytes < 0:
-            raise HaltedError(f"{push.source_host}: {push.source_path} is gone", ours("resume"))
+            raise HaltedError(f"{push.source_host}: {push.source_path} is gone", suggest_command("resume"))
         return RemoteSource(remote, push.source_path, size_bytes, builders.scripts()["observe/head.sh"])
 
 
@@ -261,7 +263,7 @@ class _MemoryJournal:
     """Implement ``ports.Journal`` in memory."""
 
     lines: list[tuple[str, dict[str, Any]]] = field(default_factory=list)
-    folder: Path = Path("/")
+    directory: Path = Path("/")
 
     def write(self, kind: str, **fields: Any) -> None:
         self.lines.append((kind, fields))
@@ -271,7 +273,7 @@ class _MemoryJournal:
 class _SilentReporter:
     """Implement ``ports.Reporter`` without output, and record the current phase on the laptop's link."""
 
-    link: Line
+    link: LaptopLink
 
     def begin(self, phases: tuple[str, ...]) -> None: ...
 
@@ -280,11 +282,11 @@ class _SilentReporter:
 
     def step(self, host: str, step: str, state: str, detail: str = "") -> None: ...
 
-    def moved(self, host: str, done_bytes: int, total_bytes: int) -> None: ...
+    def transfer_progress(self, host: str, done_bytes: int, total_bytes: int) -> None: ...
 
     def waiting(self, phase: str, reasons: dict[str, str]) -> None: ...
 
     def note(self, text: str) -> None: ...
 
-    def aside(self) -> AbstractContextManager[None]:
+    def suspended(self) -> AbstractContextManager[None]:
         return nullcontext()

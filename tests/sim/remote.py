@@ -8,20 +8,28 @@ from collections.abc import AsyncIterator, Sequence
 from dataclasses import replace
 from functools import partial
 
-from orchestrator.core.model.outcome import ANSWER_BYTES_MAX, Command, Ended, Failure, Outcome, Output, Settled
-from orchestrator.ports import HostError, Progress, Source
-from tests.sim.acts import FORTUNE, Call, Handed, Misfortune
-from tests.sim.faults import Fate, Fault, Line
+from orchestrator.core.model.outcome import (
+    MAX_OUTPUT_BYTES,
+    ActionOutcome,
+    ActionResult,
+    Command,
+    Failure,
+    Output,
+    SettleResult,
+)
+from orchestrator.ports import HostReadError, Progress, PushSource
+from tests.sim.actions import NO_FAULT, ActionFault, ScriptCall, SubmittedAction
+from tests.sim.faults import Fault, FaultKind, LaptopLink
 from tests.sim.host import STATE, SimHost
-from tests.sim.looks import LOOKS
-from tests.sim.manual import MANUAL_ACTS, MANUAL_LOOKS
-from tests.sim.programs import ACTS, Program, UnknownProgramError, now_s
-from tests.sim.put_back import PUT_BACK_ACTS, PUT_BACK_LOOKS
-from tests.sim.undo_acts import UNDO_ACTS
-from tests.sim.undo_looks import UNDO_LOOKS
+from tests.sim.host_scripts import ACTIONS, SimScript, UnknownCommandError, now_s
+from tests.sim.manual import MANUAL_ACTIONS, MANUAL_PROBES
+from tests.sim.probes import PROBES
+from tests.sim.put_back import PUT_BACK_ACTIONS, PUT_BACK_PROBES
+from tests.sim.undo_actions import UNDO_ACTIONS
+from tests.sim.undo_probes import UNDO_PROBES
 from tests.sim.world import World
 
-PATIENCE_S, HEARTBEAT_S, LATENCY_S = 30.0, 15.0, 0.05
+RECONNECT_S, HEARTBEAT_S, LATENCY_S = 30.0, 15.0, 0.05
 JOIN_S, GRACE_S = 20.0, 60.0
 SLOW_S = 100.0
 """Longer than the heartbeat timeout before a takeover, so a late action still runs when the next laptop settles."""
@@ -30,7 +38,7 @@ SLOW_S = 100.0
 class SimRemote:
     """Implement ``ports.Remote``. The laptop's link counts the calls and injects the faults."""
 
-    def __init__(self, world: World, host: SimHost, link: Line) -> None:
+    def __init__(self, world: World, host: SimHost, link: LaptopLink) -> None:
         self._world = world
         self._host = host
         self._link = link
@@ -43,153 +51,164 @@ class SimRemote:
 
     # --- the five operations ----------------------------------------------------------------------------
 
-    async def look(self, command: Command) -> Output:
-        self._link.sends(self.name)
+    async def query(self, command: Command) -> Output:
+        self._link.count_round_trip(self.name)
         return await self._probe(command)
 
     async def _probe(self, command: Command) -> Output:
         if _crashes_laptop(await self._start_call("look", command.argv[0])):
             await self._link.crash()
-        handler = _find_handler(command, LOOKS, UNDO_LOOKS, MANUAL_LOOKS, PUT_BACK_LOOKS)
-        self._world.witness.ran(command.words, self._link.shows(command))
+        handler = _find_handler(command, PROBES, UNDO_PROBES, MANUAL_PROBES, PUT_BACK_PROBES)
+        self._world.checker.record_command(command.words, self._link.is_planned(command))
         if not await self._wait_until_reachable():
             return Output(None, failure=Failure.UNREACHABLE, detail=f"{self.name} does not answer")
         await asyncio.sleep(LATENCY_S)
-        call = Call(command.argv[1:], values=command.values)
+        call = ScriptCall(command.argv[1:], values=command.values)
         code = await handler(self._world, self._host, call)
-        output = Output(code, "".join(f"{line}\n" for line in call.said).encode())
-        return await self._world.byzantine.look(self.name, command, output) if self._world.byzantine else output
+        output = Output(code, "".join(f"{line}\n" for line in call.output).encode())
+        return await self._world.byzantine.probe(self.name, command, output) if self._world.byzantine else output
 
-    async def act(self, step: str, attempt: str, command: Command) -> Outcome:
-        return (await self.acts(attempt, ((step, command),)))[0]
+    async def run_action(self, step: str, attempt: str, command: Command) -> ActionOutcome:
+        return (await self.run_actions(attempt, ((step, command),)))[0]
 
-    async def acts(
-        self, attempt: str, acts: Sequence[tuple[str, Command]], look: Command | None = None
-    ) -> tuple[Outcome, ...]:
+    async def run_actions(
+        self, attempt: str, actions: Sequence[tuple[str, Command]], query: Command | None = None
+    ) -> tuple[ActionOutcome, ...]:
         """Run a batch of actions and an optional probe.
 
         Each action and the probe count as separate calls, so that each can have a fault. A laptop that crashes at any
         of the actions has already submitted the whole batch.
         """
-        faults = [await self._start_call("act", step) for step, _ in acts]
-        self._link.sends(self.name)
+        faults = [await self._start_call("act", step) for step, _ in actions]
+        self._link.count_round_trip(self.name)
         batch = []
-        for (step, command), fault in zip(acts, faults, strict=True):
-            self._world.witness.ran(command.words, self._link.shows(command))
+        for (step, command), fault in zip(actions, faults, strict=True):
+            self._world.checker.record_command(command.words, self._link.is_planned(command))
             handler = partial(
-                _find_handler(command, ACTS, UNDO_ACTS, MANUAL_ACTS, PUT_BACK_ACTS), self._world, self._host
+                _find_handler(command, ACTIONS, UNDO_ACTIONS, MANUAL_ACTIONS, PUT_BACK_ACTIONS), self._world, self._host
             )
-            action_fault = _action_fault(fault) if fault else FORTUNE
-            batch.append(Handed(self._make_call(attempt, step, command), command, handler, action_fault))
-        if fatal := next((fault for fault in faults if fault and fault.kind.ends_laptop), None):
-            if fatal.kind is not Fate.LOST and self._host.answers:
-                self._host.acts.start(batch)
+            action_fault = _action_fault(fault) if fault else NO_FAULT
+            batch.append(SubmittedAction(self._make_call(attempt, step, command), command, handler, action_fault))
+        if fatal := next((fault for fault in faults if fault and fault.kind.crashes_laptop), None):
+            if fatal.kind is not FaultKind.LOST and self._host.responds:
+                self._host.actions.start(batch)
             await self._link.crash()
         if not await self._wait_until_reachable():
-            return (Outcome(Ended.LOST, detail=f"{self.name} does not answer"),)
+            return (ActionOutcome(ActionResult.LOST, detail=f"{self.name} does not answer"),)
         await asyncio.sleep(LATENCY_S)
         if self._world.byzantine and (
-            forged := await self._world.byzantine.acts(self.name, [command for _, command in acts])
+            forged := await self._world.byzantine.action_outcomes(self.name, [command for _, command in actions])
         ):
             return forged
         outcomes = await self._start_and_join(batch)
-        if look and len(outcomes) == len(acts) and outcomes[-1].ended is Ended.DONE:
-            output = await self._probe(look)
+        if query and len(outcomes) == len(actions) and outcomes[-1].result is ActionResult.DONE:
+            output = await self._probe(query)
             if output.failure:
                 outcomes = await self._start_and_join(batch)
             else:
-                outcomes = (*outcomes[:-1], replace(outcomes[-1], seen=output))
-        self._world.witness.look()
+                outcomes = (*outcomes[:-1], replace(outcomes[-1], query_output=output))
+        self._world.checker.check()
         for fault in faults:
-            await self._link.hears("act", fault)
+            await self._link.receive_response("act", fault)
         return outcomes
 
-    async def _start_and_join(self, batch: Sequence[Handed]) -> tuple[Outcome, ...]:
+    async def _start_and_join(self, batch: Sequence[SubmittedAction]) -> tuple[ActionOutcome, ...]:
         """Start the actions and wait for them. Resubmit them while an outcome is missing, which is harmless."""
         deadline_s = now_s() + sum(action.command.timeout_s for action in batch) + GRACE_S
         while now_s() < deadline_s:
             if not await self._wait_until_reachable():
-                return (Outcome(Ended.LOST, detail=f"{self.name} does not answer"),)
-            self._host.acts.start(batch)
-            outcomes: list[Outcome] = []
-            while outcome := await self._host.acts.join(batch[len(outcomes)].call, JOIN_S):
+                return (ActionOutcome(ActionResult.LOST, detail=f"{self.name} does not answer"),)
+            self._host.actions.start(batch)
+            outcomes: list[ActionOutcome] = []
+            while outcome := await self._host.actions.join(batch[len(outcomes)].call, JOIN_S):
                 outcomes.append(outcome)
-                if outcome.ended is not Ended.DONE or len(outcomes) == len(batch):
+                if outcome.result is not ActionResult.DONE or len(outcomes) == len(batch):
                     return tuple(outcomes)
         detail = f"{batch[0].call.step} did not end within {GRACE_S:g} s after its time limit"
-        return (Outcome(Ended.LOST, detail=detail),)
+        return (ActionOutcome(ActionResult.LOST, detail=detail),)
 
     async def push(
-        self, source: Source, path: str, sha256: str, attempt: str, progress: Progress | None = None
-    ) -> Outcome:
+        self, source: PushSource, path: str, sha256: str, attempt: str, progress: Progress | None = None
+    ) -> ActionOutcome:
         fault = await self._start_call("push", path.rpartition("/")[2])
         fault = fault if _crashes_laptop(fault) else None
-        if fault and fault.kind is Fate.LOST:
+        if fault and fault.kind is FaultKind.LOST:
             await self._link.crash()
         call = self._make_call(attempt, "", Command(()))
         if not await self._wait_until_reachable():
-            return Outcome(Ended.LOST, detail=f"{self.name} does not answer")
+            return ActionOutcome(ActionResult.LOST, detail=f"{self.name} does not answer")
         try:
             content = b"".join([chunk async for chunk in source.chunks(0)])
-        except HostError as error:
-            return Outcome(Ended.FAILED, detail=str(error))
-        if self._host.acts.is_fenced(call):
-            return Outcome(Ended.FENCED, detail=f"attempt {self._host.acts.newest(self._run)} has taken over this host")
+        except HostReadError as error:
+            return ActionOutcome(ActionResult.FAILED, detail=str(error))
+        if self._host.actions.is_fenced(call):
+            return ActionOutcome(
+                ActionResult.FENCED,
+                detail=f"attempt {self._host.actions.newest_attempt(self._run)} has taken over this host",
+            )
         sha256 = sha256 or hashlib.sha256(content).hexdigest()
         if self._host.disk.is_file(path) and self._host.disk.sha256(path) == sha256:
             if fault:
                 await self._link.crash()
-            return Outcome(Ended.DONE, 0)
+            return ActionOutcome(ActionResult.DONE, 0)
         return await self._send(call, path, content, sha256, fault)
 
-    async def _send(self, call: Call, path: str, content: bytes, sha256: str, fault: Fault | None) -> Outcome:
+    async def _send(
+        self, call: ScriptCall, path: str, content: bytes, sha256: str, fault: Fault | None
+    ) -> ActionOutcome:
         disk, part = self._host.disk, f"{path}.part.{call.attempt}.1"
         for older in [
-            candidate for candidate in disk.below(path.rpartition("/")[0]) if candidate.startswith(f"{path}.part.")
+            candidate
+            for candidate in disk.files_under(path.rpartition("/")[0])
+            if candidate.startswith(f"{path}.part.")
         ]:
             disk.move(older, part)
         disk.write(part, content[: len(content) // 2])
-        if fault and fault.kind is Fate.DIED:
+        if fault and fault.kind is FaultKind.DIED:
             await self._link.crash()
         await asyncio.sleep(LATENCY_S)
         disk.write(part, content, synced=False)
-        acts, action_fault = self._host.acts, _action_fault(fault) if fault else FORTUNE
-        finishing = acts.spawn(acts.finish(call, path, sha256, action_fault))
+        acts, action_fault = self._host.actions, _action_fault(fault) if fault else NO_FAULT
+        finishing = acts.spawn(acts.finish_upload(call, path, sha256, action_fault))
         if fault:
             await self._link.crash()
         await asyncio.wait({finishing})
         while finishing.cancelled() and await self._wait_until_reachable():
-            finishing = acts.spawn(acts.finish(call, path, sha256))
+            finishing = acts.spawn(acts.finish_upload(call, path, sha256))
             await asyncio.wait({finishing})
-        return Outcome(Ended.LOST, detail=f"{self.name} has gone") if finishing.cancelled() else finishing.result()
+        return (
+            ActionOutcome(ActionResult.LOST, detail=f"{self.name} has gone")
+            if finishing.cancelled()
+            else finishing.result()
+        )
 
-    async def read(self, path: str, most_bytes: int = ANSWER_BYTES_MAX) -> AsyncIterator[bytes]:
+    async def read(self, path: str, max_bytes: int = MAX_OUTPUT_BYTES) -> AsyncIterator[bytes]:
         if _crashes_laptop(await self._start_call("read", path.rpartition("/")[2])):
             await self._link.crash()
         if not await self._wait_until_reachable() or not self._host.disk.is_file(path):
-            raise HostError(f"{self.name}: cannot read {path}")
+            raise HostReadError(f"{self.name}: cannot read {path}")
         content = self._host.disk.read(path)
         yield self._world.byzantine.read(self.name, content) if self._world.byzantine else content
 
-    async def settle(self, run: str, attempt: str, wait_s: float) -> Settled:
+    async def settle(self, run: str, attempt: str, wait_s: float) -> SettleResult:
         fault = await self._start_call("settle", attempt)
-        if fault and fault.kind.ends_laptop:
-            if fault.kind is not Fate.LOST and self._host.answers:
-                self._host.acts.spawn(self._settle_late(run, attempt, _action_fault(fault)))
+        if fault and fault.kind.crashes_laptop:
+            if fault.kind is not FaultKind.LOST and self._host.responds:
+                self._host.actions.spawn(self._settle_late(run, attempt, _action_fault(fault)))
             await self._link.crash()
         self._run = run
         if not await self._wait_until_reachable():
-            return Settled(failure=Failure.UNREACHABLE, detail=f"{self.name} does not answer")
-        settled = await self._host.acts.settle(run, attempt, wait_s)
+            return SettleResult(failure=Failure.UNREACHABLE, detail=f"{self.name} does not answer")
+        settled = await self._host.actions.settle(run, attempt, wait_s)
         if self._world.byzantine:
             settled = self._world.byzantine.settle(self.name, settled)
         if settled.ok:
             self._touch_heartbeat(create=True)
             self._heartbeat = asyncio.create_task(self._send_heartbeats(attempt))
-            self._link.beats(self._heartbeat)
+            self._link.add_heartbeat(self._heartbeat)
         return settled
 
-    def get_ready(self) -> None:
+    def warm_up(self) -> None:
         """Do nothing: a simulated call needs no preparation."""
 
     async def close(self) -> None:
@@ -198,22 +217,22 @@ class SimRemote:
 
     # --- helpers ----------------------------------------------------------------------------------------
 
-    def _make_call(self, attempt: str, step: str, command: Command) -> Call:
+    def _make_call(self, attempt: str, step: str, command: Command) -> ScriptCall:
         if not self._run:
             raise RuntimeError(f"{self.name}: a step or a push needs a settle first")
-        return Call(command.argv[1:], STATE, self._run, attempt, step, values=command.values)
+        return ScriptCall(command.argv[1:], STATE, self._run, attempt, step, values=command.values)
 
     async def _start_call(self, verb: str, what: str) -> Fault | None:
         """Start a call and return its fault. If the fault is a reboot or a lost connection, schedule it instead."""
-        fault = await self._link.next(verb, self.name, what)
-        if fault is None or fault.kind not in (Fate.REBOOTS, Fate.VANISHES):
+        fault = await self._link.start_call(verb, self.name, what)
+        if fault is None or fault.kind not in (FaultKind.REBOOTS, FaultKind.UNREACHABLE):
             return fault
-        self._link.keep(asyncio.create_task(self._disrupt_host(fault)))
+        self._link.keep_detached(asyncio.create_task(self._disrupt_host(fault)))
         return None
 
     async def _disrupt_host(self, fault: Fault) -> None:
         await asyncio.sleep(fault.after_s)
-        if fault.kind is Fate.REBOOTS:
+        if fault.kind is FaultKind.REBOOTS:
             self._host.reboot(now_s())
             return
         self._host.is_reachable = False
@@ -222,21 +241,25 @@ class SimRemote:
 
     async def _wait_until_reachable(self) -> bool:
         """Wait up to ``RECONNECT_S`` seconds for an unreachable host. Return True if the host is reachable."""
-        deadline_s = now_s() + PATIENCE_S
-        while not self._host.answers and now_s() < deadline_s:
+        deadline_s = now_s() + RECONNECT_S
+        while not self._host.responds and now_s() < deadline_s:
             await asyncio.sleep(0.5)
-        return self._host.answers
+        return self._host.responds
 
-    async def _settle_late(self, run: str, attempt: str, action_fault: Misfortune) -> None:
+    async def _settle_late(self, run: str, attempt: str, action_fault: ActionFault) -> None:
         await asyncio.sleep(action_fault.slow_s)
         if action_fault.after_settle_s is not None:
-            await self._host.acts.settled.wait()
-        await self._host.acts.settle(run, attempt, PATIENCE_S)
+            await self._host.actions.settled.wait()
+        await self._host.actions.settle(run, attempt, RECONNECT_S)
 
     async def _send_heartbeats(self, attempt: str) -> None:
-        while self._host.acts.newest(self._run) == attempt:
+        while self._host.actions.newest_attempt(self._run) == attempt:
             await asyncio.sleep(HEARTBEAT_S)
-            if self._host.answers and not self._link.is_asleep and self._host.acts.newest(self._run) == attempt:
+            if (
+                self._host.responds
+                and not self._link.is_asleep
+                and self._host.actions.newest_attempt(self._run) == attempt
+            ):
                 self._touch_heartbeat(create=False)
 
     def _touch_heartbeat(self, *, create: bool) -> None:
@@ -249,28 +272,28 @@ class SimRemote:
             self._host.alive_at_s = now_s()
 
 
-def _find_handler(command: Command, *registries: dict[str, Program]) -> Program:
+def _find_handler(command: Command, *registries: dict[str, SimScript]) -> SimScript:
     for registry in registries:
         if handler := registry.get(command.argv[0]):
             return handler
-    raise UnknownProgramError(" ".join(command.argv))
+    raise UnknownCommandError(" ".join(command.argv))
 
 
 def _crashes_laptop(fault: Fault | None) -> bool:
-    return fault is not None and fault.kind.ends_laptop
+    return fault is not None and fault.kind.crashes_laptop
 
 
-def _action_fault(fault: Fault) -> Misfortune:
+def _action_fault(fault: Fault) -> ActionFault:
     """Return the effect that a call's fault has on the action on the host."""
     match fault.kind:
-        case Fate.LATE:
-            return Misfortune(slow_s=SLOW_S, slow_at=fault.at)
-        case Fate.AFTER_SETTLE:
-            return Misfortune(after_settle_s=fault.after_s)
-        case Fate.DIED:
-            return Misfortune(dies_at=fault.at)
-        case Fate.FULL:
-            return Misfortune(full_at=fault.at)
-        case Fate.HANGS:
-            return Misfortune(slow_s=fault.for_s)
-    return FORTUNE
+        case FaultKind.LATE:
+            return ActionFault(slow_s=SLOW_S, slow_at=fault.at)
+        case FaultKind.AFTER_SETTLE:
+            return ActionFault(after_settle_s=fault.after_s)
+        case FaultKind.DIED:
+            return ActionFault(dies_at=fault.at)
+        case FaultKind.FULL:
+            return ActionFault(full_at=fault.at)
+        case FaultKind.HANGS:
+            return ActionFault(slow_s=fault.for_s)
+    return NO_FAULT

@@ -10,33 +10,33 @@ import pytest
 
 from orchestrator.core.inventory.declared import Volumes
 from orchestrator.core.inventory.inventory import Inventory
-from tests.sim.chance import with_late_master
 from tests.sim.cluster import INVENTORY
-from tests.sim.faults import Fate, Fault, Faults
-from tests.sim.host import STATE, Vendor
-from tests.sim.invariants import SHARING
-from tests.sim.programs import now_s
-from tests.sim.story import Story, tell
-from tests.sim.undoing import tell_undo
+from tests.sim.faults import Fault, FaultKind, Faults
+from tests.sim.host import STATE, VendorBehaviour
+from tests.sim.host_scripts import now_s
+from tests.sim.invariants import SHARED_ETCD_SIZE
+from tests.sim.random_scenarios import with_late_master
+from tests.sim.scenario import ScenarioResult, run_scenario
+from tests.sim.undo_scenario import run_undo_scenario
 from tests.sim.world import World
 from tests.support import builders
 
-MANUAL, POLICY = Vendor(idle=True), with_late_master(INVENTORY)
-GONE = Fault(Fate.VANISHES, for_s=600.0)
+MANUAL, POLICY = VendorBehaviour(idle=True), with_late_master(INVENTORY)
+GONE = Fault(FaultKind.UNREACHABLE, for_s=600.0)
 LATE_FAULTS = {
-    "briefly unreachable": Fault(Fate.VANISHES, for_s=60.0),
+    "briefly unreachable": Fault(FaultKind.UNREACHABLE, for_s=60.0),
     "long unreachable": GONE,
-    "reboots": Fault(Fate.REBOOTS, after_s=0.4),
+    "reboots": Fault(FaultKind.REBOOTS, after_s=0.4),
 }
 
 
 @cache
-def baseline() -> Story:
-    return tell(vendor=MANUAL, inventory=POLICY)
+def baseline() -> ScenarioResult:
+    return run_scenario(vendor=MANUAL, inventory=POLICY)
 
 
 def calls_at(*step_names: str) -> list[int]:
-    return [number for number, call in enumerate(baseline().calls) if call.what in step_names]
+    return [number for number, call in enumerate(baseline().calls) if call.name in step_names]
 
 
 @pytest.mark.parametrize("fault", LATE_FAULTS.values(), ids=LATE_FAULTS)
@@ -46,52 +46,54 @@ def test_a_quorum_serves_without_a_late_master(fault: Fault) -> None:
         late, serving = baseline().calls[number].host, list[set[str]]()
 
         def record_serving(world: World, serving: list[set[str]] = serving) -> None:
-            serving.append({host.name for host in world.masters if host.answers and world.api_ready(host)})
+            serving.append({host.name for host in world.masters if host.responds and world.api_ready(host)})
 
-        scenario = tell({number: fault}, vendor=MANUAL, inventory=POLICY, between=record_serving)
-        assert (scenario.violations, scenario.left) == ([], baseline().left)
-        assert f"{late} is not started yet" in str(scenario.endings[0].error)
+        scenario = run_scenario({number: fault}, vendor=MANUAL, inventory=POLICY, between=record_serving)
+        assert (scenario.violations, scenario.leftovers) == ([], baseline().leftovers)
+        assert f"{late} is not started yet" in str(scenario.sessions[0].error)
         assert serving[0] >= {"master-1", "master-2", "master-3"} - {late}
 
 
-def serving_after(faults: Faults, inventory: Inventory = POLICY, **more: Any) -> tuple[Story, set[str]]:
+def serving_after(faults: Faults, inventory: Inventory = POLICY, **more: Any) -> tuple[ScenarioResult, set[str]]:
     """Run a scenario that must succeed. Return it with the masters that serve after its first laptop has exited."""
     serving: list[set[str]] = []
 
     def record_serving(world: World) -> None:
-        serving.append({host.name for host in world.masters if host.answers and world.api_ready(host)})
+        serving.append({host.name for host in world.masters if host.responds and world.api_ready(host)})
 
-    scenario = tell(faults, vendor=MANUAL, inventory=inventory, between=record_serving, **more)
+    scenario = run_scenario(faults, vendor=MANUAL, inventory=inventory, between=record_serving, **more)
     assert (scenario.violations, scenario.is_done) == ([], True)
     return scenario, serving[0]
 
 
-@pytest.mark.parametrize("fault", [Fault(Fate.FULL), Fault(Fate.HANGS, for_s=110.0)], ids=["full disk", "hangs"])
+@pytest.mark.parametrize(
+    "fault", [Fault(FaultKind.FULL), Fault(FaultKind.HANGS, for_s=110.0)], ids=["full disk", "hangs"]
+)
 def test_quorum_serves_without_reachable_master_that_fails_to_start(fault: Fault) -> None:
     scenario, serving = serving_after({calls_at("start.services")[0]: fault})
-    assert "master-1 is not started yet" in str(scenario.endings[0].error)
+    assert "master-1 is not started yet" in str(scenario.sessions[0].error)
     assert serving == {"master-2", "master-3"}
 
 
 def test_failed_lift_does_not_block_other_masters() -> None:
-    assert serving_after({calls_at("start.lift")[-1]: Fault(Fate.FULL)})[1] == {"master-1", "master-2"}
+    assert serving_after({calls_at("start.lift")[-1]: Fault(FaultKind.FULL)})[1] == {"master-1", "master-2"}
 
 
 def test_master_frozen_in_api_phase_does_not_block_controllers() -> None:
     scenario, _ = serving_after({calls_at("api.proven")[-1]: GONE})
-    assert "master-3 is not started yet" in str(scenario.endings[0].error)
-    assert "release.hold" in {call.what for call in scenario.calls}
-    assert scenario.left == baseline().left
+    assert "master-3 is not started yet" in str(scenario.sessions[0].error)
+    assert "release.hold" in {call.name for call in scenario.calls}
+    assert scenario.leftovers == baseline().leftovers
 
 
 def pause_and_lose_master(inventory: Inventory) -> tuple[Inventory, Faults]:
     """Return the inventory with a volume pause, and a fault that makes master-3 unreachable during the pause."""
     policies = inventory.policies.model_copy(update={"volumes": Volumes.PAUSE})
     inventory = inventory.model_copy(update={"policies": policies})
-    calls = tell(vendor=MANUAL, inventory=inventory).calls
-    pause = next(number for number, call in enumerate(calls) if call.what == "volumes.pause")
+    calls = run_scenario(vendor=MANUAL, inventory=inventory).calls
+    pause = next(number for number, call in enumerate(calls) if call.name == "volumes.pause")
     last = max(number for number, call in enumerate(calls[:pause]) if call.host == "master-3")
-    return inventory, {last: Fault(Fate.VANISHES, after_s=20.0, for_s=600.0)}
+    return inventory, {last: Fault(FaultKind.UNREACHABLE, after_s=20.0, for_s=600.0)}
 
 
 def test_quorum_serves_without_master_unreachable_since_pause() -> None:
@@ -101,13 +103,13 @@ def test_quorum_serves_without_master_unreachable_since_pause() -> None:
 
 def test_only_unreachable_master_is_suggested_for_without() -> None:
     inventory, faults = pause_and_lose_master(INVENTORY)
-    error = str(serving_after(faults, inventory)[0].endings[0].error)
+    error = str(serving_after(faults, inventory)[0].sessions[0].error)
     assert re.findall(r"--without (\S+)", error) == ["master-3"]
 
 
 def test_halted_run_suggests_resume_late() -> None:
-    scenario, _ = serving_after({first_call("start.services", INVENTORY): Fault(Fate.FULL)}, INVENTORY)
-    assert "resume --late master-1" in str(scenario.endings[0].error)
+    scenario, _ = serving_after({first_call("start.services", INVENTORY): Fault(FaultKind.FULL)}, INVENTORY)
+    assert "resume --late master-1" in str(scenario.sessions[0].error)
 
 
 def test_resume_late_continues_without_late_master() -> None:
@@ -116,9 +118,11 @@ def test_resume_late_continues_without_late_master() -> None:
     def choose(world: World) -> None:
         world.late = frozenset(("master-1",)) - world.late
 
-    scenario = tell({first_call("start.services", INVENTORY): GONE}, vendor=MANUAL, between=choose, wait_s=400.0)
-    assert (scenario.violations, scenario.left) == ([], baseline().left)
-    first, second = (str(session.error) for session in scenario.endings[:2])
+    scenario = run_scenario(
+        {first_call("start.services", INVENTORY): GONE}, vendor=MANUAL, between=choose, wait_s=400.0
+    )
+    assert (scenario.violations, scenario.leftovers) == ([], baseline().leftovers)
+    first, second = (str(session.error) for session in scenario.sessions[:2])
     assert "does not answer" in first and "master-1 is not started yet" in second
 
 
@@ -131,38 +135,40 @@ def test_a_quorum_serves_without_a_master_that_is_late_before_the_start(step: st
     number = calls_at(step)[0]
     scenario, serving = serving_after({number: fault})
     assert serving == {"master-1", "master-2", "master-3"} - {baseline().calls[number].host}
-    assert scenario.left == baseline().left
+    assert scenario.leftovers == baseline().leftovers
 
 
-@pytest.mark.parametrize("fault", [GONE, Fault(Fate.DIED, at=2)], ids=["gone", "died"])
+@pytest.mark.parametrize("fault", [GONE, Fault(FaultKind.DIED, at=2)], ids=["gone", "died"])
 @pytest.mark.parametrize("step", BEFORE_THE_START)
 def test_a_master_that_is_late_before_the_start_is_rolled_back(step: str, fault: Fault) -> None:
     """The fault that kills the action also crashes the laptop. The next laptop continues with `--late`."""
     number = calls_at(step)[0]
     late = frozenset((baseline().calls[number].host,))
-    scenario = tell_undo("rollback", {number: fault}, vendor=MANUAL, inventory=POLICY, wait_s=700.0, late=late)
-    assert (scenario.did, scenario.violations) == ("rollback", [])
+    scenario = run_undo_scenario("rollback", {number: fault}, vendor=MANUAL, inventory=POLICY, wait_s=700.0, late=late)
+    assert (scenario.operation, scenario.violations) == ("rollback", [])
 
 
 def test_a_run_with_a_late_master_can_be_aborted_before_the_start() -> None:
     faults = {calls_at("stop.unit.kublr")[0]: GONE}
-    calls = tell(faults, vendor=MANUAL, inventory=POLICY).calls
-    placed = next(number for number, call in enumerate(calls) if call.what == "commit.place")
-    scenario = tell_undo("abort", faults | {placed: Fault(Fate.DONE)}, vendor=MANUAL, inventory=POLICY, wait_s=700.0)
-    assert (scenario.did, scenario.violations) == ("abort", [])
+    calls = run_scenario(faults, vendor=MANUAL, inventory=POLICY).calls
+    placed = next(number for number, call in enumerate(calls) if call.name == "commit.place")
+    scenario = run_undo_scenario(
+        "abort", faults | {placed: Fault(FaultKind.DONE)}, vendor=MANUAL, inventory=POLICY, wait_s=700.0
+    )
+    assert (scenario.operation, scenario.violations) == ("abort", [])
 
 
 def test_late_master_replaces_another_that_becomes_unreachable() -> None:
     serving: list[set[str]] = []
 
     def swap(world: World) -> None:
-        serving.append({host.name for host in world.masters if host.answers and world.api_ready(host)})
+        serving.append({host.name for host in world.masters if host.responds and world.api_ready(host)})
         world.late = frozenset(("master-2",)) - world.late
         world.hosts["master-2"].is_reachable = not world.late
 
     frozen = {calls_at("stop.unit.kublr")[0]: LATE_FAULTS["briefly unreachable"]}
-    scenario = tell(frozen, vendor=MANUAL, inventory=POLICY, between=swap)
-    assert (scenario.violations, scenario.left) == ([], baseline().left)
+    scenario = run_scenario(frozen, vendor=MANUAL, inventory=POLICY, between=swap)
+    assert (scenario.violations, scenario.leftovers) == ([], baseline().leftovers)
     assert serving == [{"master-2", "master-3"}, {"master-1", "master-3"}]
 
 
@@ -170,36 +176,36 @@ def test_restore_survives_laptop_crash_while_master_is_late_or_catching_up(sampl
     first = calls_at("stop.unit.kublr")[0]
     gone = {first: LATE_FAULTS["briefly unreachable"]}
     continuing_calls, catch_up_calls = (
-        session.line.calls for session in tell(gone, vendor=MANUAL, inventory=POLICY).endings
+        session.link.calls for session in run_scenario(gone, vendor=MANUAL, inventory=POLICY).sessions
     )
-    dies = Fault(Fate.DONE)
+    dies = Fault(FaultKind.DONE)
     scenarios = [(gone | {number: dies},) for number in sample(range(first + 1, len(continuing_calls)), 2, 0)]
     for faults in (*scenarios, *((gone, {number: dies}) for number in sample(range(len(catch_up_calls)), 2, 0))):
-        scenario = tell(*faults, vendor=MANUAL, inventory=POLICY)
-        assert (scenario.violations, scenario.left) == ([], baseline().left), faults
+        scenario = run_scenario(*faults, vendor=MANUAL, inventory=POLICY)
+        assert (scenario.violations, scenario.leftovers) == ([], baseline().leftovers), faults
 
 
-@pytest.mark.parametrize(("masters", "step"), [(3, "stop.hold"), (SHARING, "commit.place")])
+@pytest.mark.parametrize(("masters", "step"), [(3, "stop.hold"), (SHARED_ETCD_SIZE, "commit.place")])
 def test_resume_late_is_refused_too_early(masters: int, step: str) -> None:
     def insist(world: World) -> None:
         world.late = frozenset(("master-1",))
 
     inventory = builders.inventory(masters, 1)
-    died = {first_call(step, inventory): Fault(Fate.DONE)}
-    scenario = tell(died, vendor=MANUAL, inventory=inventory, between=insist, most_laptops=2)
+    died = {first_call(step, inventory): Fault(FaultKind.DONE)}
+    scenario = run_scenario(died, vendor=MANUAL, inventory=inventory, between=insist, max_laptops=2)
     assert scenario.errors == ["", "RefusedError"]
 
 
 @pytest.mark.parametrize("step", ["stop.processes", "keep.aside", "commit.place"])
 def test_all_wait_before_the_start_if_an_api_server_uses_other_members(step: str) -> None:
-    inventory = with_late_master(builders.inventory(SHARING, 1))
-    scenario = tell({first_call(step, inventory): GONE}, vendor=MANUAL, inventory=inventory)
+    inventory = with_late_master(builders.inventory(SHARED_ETCD_SIZE, 1))
+    scenario = run_scenario({first_call(step, inventory): GONE}, vendor=MANUAL, inventory=inventory)
     assert scenario.violations == []
-    assert "is not started yet" not in str(scenario.endings[0].error)
+    assert "is not started yet" not in str(scenario.sessions[0].error)
 
 
 def first_call(step_name: str, inventory: Inventory) -> int:
-    return [call.what for call in tell(vendor=MANUAL, inventory=inventory).calls].index(step_name)
+    return [call.name for call in run_scenario(vendor=MANUAL, inventory=inventory).calls].index(step_name)
 
 
 def lose_first_to_start() -> Faults:
@@ -207,13 +213,13 @@ def lose_first_to_start() -> Faults:
 
 
 def test_late_master_is_restored_after_reboot_before_start() -> None:
-    scenario = tell(
+    scenario = run_scenario(
         lose_first_to_start(),
         vendor=MANUAL,
         inventory=POLICY,
         between=lambda world: world.hosts["master-1"].reboot(now_s()),
     )
-    assert (scenario.violations, scenario.left) == ([], baseline().left)
+    assert (scenario.violations, scenario.leftovers) == ([], baseline().leftovers)
 
 
 def test_a_late_master_that_comes_back_without_its_markers_is_not_started() -> None:
@@ -222,12 +228,12 @@ def test_a_late_master_that_comes_back_without_its_markers_is_not_started() -> N
     def reinstall(world: World) -> None:
         world.hosts["master-1"].disk.remove(STATE)
 
-    scenario = tell(
-        lose_first_to_start(), vendor=MANUAL, inventory=POLICY, between=reinstall, wait_s=700.0, most_laptops=2
+    scenario = run_scenario(
+        lose_first_to_start(), vendor=MANUAL, inventory=POLICY, between=reinstall, wait_s=700.0, max_laptops=2
     )
-    assert "master-1" in str(scenario.endings[-1].error) and "reinstalled" in str(scenario.endings[-1].error)
+    assert "master-1" in str(scenario.sessions[-1].error) and "reinstalled" in str(scenario.sessions[-1].error)
 
 
 def test_a_run_with_a_late_master_can_be_rolled_back() -> None:
-    scenario = tell_undo("rollback", lose_first_to_start(), vendor=MANUAL, inventory=POLICY, wait_s=700.0)
-    assert (scenario.did, scenario.violations) == ("rollback", [])
+    scenario = run_undo_scenario("rollback", lose_first_to_start(), vendor=MANUAL, inventory=POLICY, wait_s=700.0)
+    assert (scenario.operation, scenario.violations) == ("rollback", [])

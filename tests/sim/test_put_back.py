@@ -8,33 +8,33 @@ from functools import cache
 
 import pytest
 
-from orchestrator.core.hosts.view import MasterView
+from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.errors import OrchestratorError
 from tests.sim import laptop, put_back
-from tests.sim.clock import play
-from tests.sim.cluster import OBSERVED, RUN, Observed, make_world
-from tests.sim.conftest import Some
-from tests.sim.faults import CRASHES, Called, Fate, Fault, Faults
+from tests.sim.clock import run_in_virtual_time
+from tests.sim.cluster import OBSERVED, RUN, SimDistro, make_world
+from tests.sim.conftest import Sampler
+from tests.sim.faults import CRASHES, CallRecord, Fault, FaultKind, Faults
 from tests.sim.host import STATE
-from tests.sim.laptop import Ending, never_began, restore, resume, take_back
-from tests.sim.put_back import OLD, PATHS, new_of, plan
-from tests.sim.story import AFTERMATH_S, SILENCE_S
+from tests.sim.laptop import LaptopSession, never_started, restore, resume, undo_run
+from tests.sim.put_back import OLD, PATHS, archive_content, make_put_back_plan
+from tests.sim.scenario import LATE_ACTIONS_S, TAKEOVER_AFTER_S
 from tests.sim.world import World
 
 FAULTS = [
     *(Fault(fault_kind, at=2, after_s=3) for fault_kind in CRASHES),
-    Fault(Fate.FULL, at=2),
-    Fault(Fate.REBOOTS, after_s=0.4),
+    Fault(FaultKind.FULL, at=2),
+    Fault(FaultKind.REBOOTS, after_s=0.4),
 ]
-NEW = {path: new_of(path) for path in PATHS}
+NEW = {path: archive_content(path) for path in PATHS}
 MAX_LAPTOPS = 6
 
 
-class StoppedServicesDistro(Observed):
+class StoppedServicesDistro(SimDistro):
     """Masters whose services are stopped, as `put-back` requires."""
 
-    def read_host(self, host: Host, facts: dict[str, str], clock_offset_s: float) -> MasterView:
+    def read_host(self, host: Host, facts: dict[str, str], clock_offset_s: float) -> HostFacts:
         view = super().read_host(host, facts, clock_offset_s)
         return replace(view, machine=replace(view.machine, units=dict.fromkeys(view.machine.units, "inactive")))
 
@@ -45,53 +45,55 @@ def _services_are_stopped(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(laptop, "OBSERVED", stopped)
 
 
-def run_put_back(recovery: str, faults: Faults) -> tuple[list[Called], list[str]]:
+def run_put_back(recovery: str, faults: Faults) -> tuple[list[CallRecord], list[str]]:
     """Run `put-back` with these faults, then resume or abort it from other laptops.
 
     Return the first laptop's calls and the final violations.
     """
 
-    async def main() -> tuple[list[Called], list[str]]:
+    async def main() -> tuple[list[CallRecord], list[str]]:
         world = make_world()
-        world.live()
+        world.start_ticking()
         for host in world.masters:
             for path, text in OLD.items():
                 host.disk.write(path, text)
-        first = session = await restore(world, plan(), faults)
+        first = session = await restore(world, make_put_back_plan(), faults)
         undo = ""
         for _ in range(MAX_LAPTOPS):
-            if session.is_done or (session.error and never_began(session.error)):
+            if session.is_done or (session.error and never_started(session.error)):
                 break
-            await asyncio.sleep(SILENCE_S)
+            await asyncio.sleep(TAKEOVER_AFTER_S)
             session = await resume(world, undo or RUN) if recovery == "resume" or undo else await abort(world)
             undo = session.run or undo
-        await asyncio.sleep(AFTERMATH_S)
-        return first.line.calls, [*world.witness.violations, *check_masters(world, session, is_undone=bool(undo))]
+        await asyncio.sleep(LATE_ACTIONS_S)
+        return first.link.calls, [*world.checker.violations, *check_masters(world, session, is_undone=bool(undo))]
 
-    return play(main())
-
-
-async def abort(world: World) -> Ending:
-    return await take_back(world, "abort", RUN)
+    return run_in_virtual_time(main())
 
 
-def check_masters(world: World, session: Ending, *, is_undone: bool) -> list[str]:
+async def abort(world: World) -> LaptopSession:
+    return await undo_run(world, "abort", RUN)
+
+
+def check_masters(world: World, session: LaptopSession, *, is_undone: bool) -> list[str]:
     """Return the violations in the masters' final state."""
     if not session.is_done:
-        return [] if session.error and never_began(session.error) else [f"the run never finishes: {session.error}"]
+        return [] if session.error and never_started(session.error) else [f"the run never finishes: {session.error}"]
     violations = []
     for host in world.masters:
         expected = OLD if is_undone or host.name == "master-2" else NEW
         actual = {path: host.disk.text(path) for path in PATHS if host.disk.is_file(path)}
         violations += [f"{host.name} has {actual}"] if actual != expected else []
-        violations += [f"{host.name}: {path} is left" for path in host.disk.below(f"{STATE}/{RUN}/files")]
-        violations += [f"{host.name}: {path} is left" for path in host.disk.below("/etc/kubernetes") if ".part" in path]
+        violations += [f"{host.name}: {path} is left" for path in host.disk.files_under(f"{STATE}/{RUN}/files")]
+        violations += [
+            f"{host.name}: {path} is left" for path in host.disk.files_under("/etc/kubernetes") if ".part" in path
+        ]
         violations += [f"{host.name} is still claimed"] if host.disk.is_file(f"{STATE}/claim") else []
     return violations
 
 
 @cache
-def calls() -> list[Called]:
+def calls() -> list[CallRecord]:
     """Return the calls of a run without faults."""
     recorded, violations = run_put_back("resume", {})
     assert violations == []
@@ -100,7 +102,7 @@ def calls() -> list[Called]:
 
 @pytest.mark.parametrize("recovery", ["resume", "abort"])
 @pytest.mark.parametrize("fault", FAULTS, ids=lambda fault: str(fault.kind))
-def test_files_are_all_new_or_all_old(recovery: str, fault: Fault, sample: Some) -> None:
+def test_files_are_all_new_or_all_old(recovery: str, fault: Fault, sample: Sampler) -> None:
     for number in sample(range(len(calls())), 7, FAULTS.index(fault)):
         assert run_put_back(recovery, {number: fault})[1] == [], calls()[number]
 
@@ -109,10 +111,10 @@ def test_undo_that_skips_old_files_is_caught(monkeypatch: pytest.MonkeyPatch) ->
     async def do_nothing(*_: object) -> int:
         return 0
 
-    last = max(number for number, call in enumerate(calls()) if call.what == "commit.files")
-    monkeypatch.setitem(put_back.PUT_BACK_ACTS, "commit/old-files.sh", do_nothing)
-    monkeypatch.setitem(put_back.PUT_BACK_LOOKS, "commit/is_old_files.sh", do_nothing)
-    assert [text for text in run_put_back("abort", {last: Fault(Fate.DONE)})[1] if " has " in text]
+    last = max(number for number, call in enumerate(calls()) if call.name == "commit.files")
+    monkeypatch.setitem(put_back.PUT_BACK_ACTIONS, "commit/old-files.sh", do_nothing)
+    monkeypatch.setitem(put_back.PUT_BACK_PROBES, "commit/is_old_files.sh", do_nothing)
+    assert [text for text in run_put_back("abort", {last: Fault(FaultKind.DONE)})[1] if " has " in text]
 
 
 def test_abort_needs_stopped_services(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -120,10 +122,10 @@ def test_abort_needs_stopped_services(monkeypatch: pytest.MonkeyPatch) -> None:
 
     async def main() -> OrchestratorError | None:
         world = make_world()
-        await restore(world, plan(), {len(calls()) - 3: Fault(Fate.DONE)})
-        await asyncio.sleep(SILENCE_S)
+        await restore(world, make_put_back_plan(), {len(calls()) - 3: Fault(FaultKind.DONE)})
+        await asyncio.sleep(TAKEOVER_AFTER_S)
         return (await abort(world)).error
 
-    error = play(main())
+    error = run_in_virtual_time(main())
     assert error is not None
     assert "systemctl stop kublr.service kublr-kubelet.service" in error.message

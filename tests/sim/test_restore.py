@@ -7,15 +7,15 @@ import pytest
 from orchestrator.core.inventory.declared import Restart, Volumes
 from orchestrator.core.model.step_name import PhaseName
 from tests.sim import remote
-from tests.sim.clock import FOR_EVER_S
+from tests.sim.baseline import baseline
+from tests.sim.clock import FOREVER_S
 from tests.sim.cluster import RUN, SNAPSHOT
-from tests.sim.conftest import Some
-from tests.sim.faults import Fate, Fault
-from tests.sim.host import ARMED, STATE, Vendor
-from tests.sim.programs import now_s
-from tests.sim.rivals import race, resume_meanwhile, sleep_through
-from tests.sim.story import Story, tell
-from tests.sim.undisturbed import undisturbed
+from tests.sim.concurrent_laptops import race, resume_concurrently, sleep_through
+from tests.sim.conftest import Sampler
+from tests.sim.faults import Fault, FaultKind
+from tests.sim.host import RESTORE_DB, STATE, VendorBehaviour
+from tests.sim.host_scripts import now_s
+from tests.sim.scenario import ScenarioResult, run_scenario
 from tests.sim.world import World
 from tests.support import builders
 
@@ -25,24 +25,24 @@ START_DELAYS_S = (0.0, 9.0, 30.0)
 """Seconds after the settle: immediately, around the start phase, and near the end of the run."""
 
 
-def assert_baseline_state(scenario: Story) -> None:
+def assert_baseline_state(scenario: ScenarioResult) -> None:
     assert scenario.violations == []
-    assert scenario.left == undisturbed().left, scenario.left
+    assert scenario.leftovers == baseline().leftovers, scenario.leftovers
 
 
 def changing_calls() -> list[int]:
-    return [number for number, call in enumerate(undisturbed().calls) if call.verb not in ("look", "read")]
+    return [number for number, call in enumerate(baseline().calls) if call.verb not in ("look", "read")]
 
 
 # --- no faults --------------------------------------------------------------------------------------------
 
 
 def test_restore_without_faults_is_proven() -> None:
-    scenario = undisturbed()
+    scenario = baseline()
     assert scenario.violations == []
-    result = scenario.endings[0].result
+    result = scenario.sessions[0].result
     assert result and result.proof and result.proof.hash_kv == SNAPSHOT.hash_kv(SNAPSHOT.revision)
-    for host, left in scenario.left.items():
+    for host, left in scenario.leftovers.items():
         assert "hosts file: 127.0.0.1\tlocalhost" in left, host
         assert not [
             entry for entry in left if "50-orchestrator-hold" in entry or entry.endswith(("/hold", "/alive", "/claim"))
@@ -65,22 +65,22 @@ ROUND_TRIPS = {
 }
 
 
-@pytest.mark.parametrize("vendor", [Vendor(), Vendor(idle=True)], ids=["aided", "manual"])
-def test_a_phase_needs_few_round_trips(vendor: Vendor, monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize("vendor", [VendorBehaviour(), VendorBehaviour(idle=True)], ids=["aided", "manual"])
+def test_a_phase_needs_few_round_trips(vendor: VendorBehaviour, monkeypatch: pytest.MonkeyPatch) -> None:
     """Steps are batched with the probe that follows them. Uploads are not counted, nor are workers, which are polled
     until they are back.
     """
     monkeypatch.setattr(remote, "LATENCY_S", 0.6)
-    trips = tell(vendor=vendor).endings[0].line.round_trips
+    trips = run_scenario(vendor=vendor).sessions[0].link.round_trips
     for phase, limit in ROUND_TRIPS.items():
         needed = {host: len(start_times) for (trip_phase, host), start_times in trips.items() if trip_phase == phase}
         assert 1 <= max(needed.values()) <= limit, (phase, needed)
 
 
 def test_nothing_is_stopped_if_one_master_cannot_be_held() -> None:
-    hold = [number for number, call in enumerate(undisturbed().calls) if call.what == "stop.hold"][-1]
-    scenario = tell({hold: Fault(Fate.FULL)})
-    assert {call.what for call in scenario.calls if call.what.startswith("stop.")} == {"stop.hold"}
+    hold = [number for number, call in enumerate(baseline().calls) if call.name == "stop.hold"][-1]
+    scenario = run_scenario({hold: Fault(FaultKind.FULL)})
+    assert {call.name for call in scenario.calls if call.name.startswith("stop.")} == {"stop.hold"}
     assert_baseline_state(scenario)
 
 
@@ -88,98 +88,101 @@ def test_stale_probe_result_does_not_open_barrier() -> None:
     """All hosts are probed again after the slowest has finished."""
     slow = next(
         number
-        for number, call in enumerate(undisturbed().calls)
-        if (call.host, call.what) == ("master-2", "stop.processes")
+        for number, call in enumerate(baseline().calls)
+        if (call.host, call.name) == ("master-2", "stop.processes")
     )
-    for faults, expected_trips in (({}, 2), ({slow: Fault(Fate.HANGS, for_s=20)}, 3)):
-        trips = tell(faults).endings[0].line.round_trips
+    for faults, expected_trips in (({}, 2), ({slow: Fault(FaultKind.HANGS, for_s=20)}, 3)):
+        trips = run_scenario(faults).sessions[0].link.round_trips
         assert len(trips[PhaseName.STOP, "master-1"]) == expected_trips
 
 
 def test_simulation_is_deterministic() -> None:
-    faults = {90: Fault(Fate.DIED)}
-    one, other = tell(faults), tell(faults)
-    assert [session.line.calls for session in one.endings] == [session.line.calls for session in other.endings]
+    faults = {90: Fault(FaultKind.DIED)}
+    one, other = run_scenario(faults), run_scenario(faults)
+    assert [session.link.calls for session in one.sessions] == [session.link.calls for session in other.sessions]
 
 
 @pytest.mark.parametrize(
     "vendor",
-    [Vendor(keeps_old_data=True), Vendor(fresh_token=True), Vendor(leaves_restore_db=True)],
+    [VendorBehaviour(keeps_old_data=True), VendorBehaviour(fresh_token=True), VendorBehaviour(leaves_restore_db=True)],
     ids=lambda vendor: str(vendor).replace("=False", "").partition("(")[2],
 )
-def test_restore_succeeds_whatever_the_vendor_leaves(vendor: Vendor) -> None:
-    scenario = tell(vendor=vendor)
+def test_restore_succeeds_whatever_the_vendor_leaves(vendor: VendorBehaviour) -> None:
+    scenario = run_scenario(vendor=vendor)
     assert scenario.violations == []
     assert scenario.errors == [""]
 
 
 @pytest.mark.parametrize("restart", [Restart.SERVICES, Restart.PODS])
 def test_workers_can_be_restarted_by_their_services(restart: Restart) -> None:
-    scenario = tell(inventory=builders.inventory(3, 1, restart=restart))
+    scenario = run_scenario(inventory=builders.inventory(3, 1, restart=restart))
     assert scenario.violations == []
 
 
 # --- laptop crashes ---------------------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize("fault_kind", [Fate.LOST, Fate.DONE])
-def test_restore_survives_laptop_crash_at_any_call(fault_kind: Fate, sample: Some) -> None:
-    calls = range(len(undisturbed().calls)) if fault_kind is Fate.LOST else changing_calls()
+@pytest.mark.parametrize("fault_kind", [FaultKind.LOST, FaultKind.DONE])
+def test_restore_survives_laptop_crash_at_any_call(fault_kind: FaultKind, sample: Sampler) -> None:
+    calls = range(len(baseline().calls)) if fault_kind is FaultKind.LOST else changing_calls()
     for number in sample(calls, 1, 0):
-        assert_baseline_state(tell({number: Fault(fault_kind)}))
+        assert_baseline_state(run_scenario({number: Fault(fault_kind)}))
 
 
 @pytest.mark.parametrize(
-    ("fault_kind", "at"), [(Fate.DIED, 1), (Fate.DIED, 2), (Fate.DIED, 3), (Fate.LATE, 1), (Fate.LATE, 2)]
+    ("fault_kind", "at"),
+    [(FaultKind.DIED, 1), (FaultKind.DIED, 2), (FaultKind.DIED, 3), (FaultKind.LATE, 1), (FaultKind.LATE, 2)],
 )
-def test_restore_survives_action_killed_or_delayed_in_laptop_crash(fault_kind: Fate, at: int, sample: Some) -> None:
-    for number in sample(changing_calls(), 1, at + 3 * (fault_kind is Fate.LATE)):
-        assert_baseline_state(tell({number: Fault(fault_kind, at=at)}))
+def test_restore_survives_action_killed_or_delayed_in_laptop_crash(
+    fault_kind: FaultKind, at: int, sample: Sampler
+) -> None:
+    for number in sample(changing_calls(), 1, at + 3 * (fault_kind is FaultKind.LATE)):
+        assert_baseline_state(run_scenario({number: Fault(fault_kind, at=at)}))
 
 
 @pytest.mark.parametrize("after_s", START_DELAYS_S)
-def test_restore_survives_action_that_starts_after_next_laptop_settles(after_s: float, sample: Some) -> None:
+def test_restore_survives_action_that_starts_after_next_laptop_settles(after_s: float, sample: Sampler) -> None:
     for number in sample(changing_calls(), 1, START_DELAYS_S.index(after_s)):
-        assert_baseline_state(tell({number: Fault(Fate.AFTER_SETTLE, after_s=after_s)}))
+        assert_baseline_state(run_scenario({number: Fault(FaultKind.AFTER_SETTLE, after_s=after_s)}))
 
 
-@pytest.mark.parametrize("fault_kind", [Fate.DONE, Fate.LATE, Fate.AFTER_SETTLE, Fate.DIED])
-def test_restore_survives_two_consecutive_laptop_crashes(fault_kind: Fate, sample: Some) -> None:
-    for first in sample(range(0, len(undisturbed().calls), 8), 1, tuple(Fate).index(fault_kind)):
-        second = tell({first: Fault(Fate.DONE)}, most_laptops=2).endings[1].line.calls
+@pytest.mark.parametrize("fault_kind", [FaultKind.DONE, FaultKind.LATE, FaultKind.AFTER_SETTLE, FaultKind.DIED])
+def test_restore_survives_two_consecutive_laptop_crashes(fault_kind: FaultKind, sample: Sampler) -> None:
+    for first in sample(range(0, len(baseline().calls), 8), 1, tuple(FaultKind).index(fault_kind)):
+        second = run_scenario({first: Fault(FaultKind.DONE)}, max_laptops=2).sessions[1].link.calls
         number = (first * 7 + 5) % len(second)
-        assert_baseline_state(tell({first: Fault(Fate.DONE)}, {number: Fault(fault_kind)}))
+        assert_baseline_state(run_scenario({first: Fault(FaultKind.DONE)}, {number: Fault(fault_kind)}))
 
 
 # --- host faults ------------------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize("after_s", [0.0, 0.4])
-def test_restore_survives_host_reboot_at_any_call(after_s: float, sample: Some) -> None:
+def test_restore_survives_host_reboot_at_any_call(after_s: float, sample: Sampler) -> None:
     """The invariant checker reports any etcd that starts between the stop and start phases."""
-    for number in sample(range(len(undisturbed().calls)), 1, 3 * bool(after_s)):
-        assert_baseline_state(tell({number: Fault(Fate.REBOOTS, after_s=after_s)}))
+    for number in sample(range(len(baseline().calls)), 1, 3 * bool(after_s)):
+        assert_baseline_state(run_scenario({number: Fault(FaultKind.REBOOTS, after_s=after_s)}))
 
 
 @pytest.mark.parametrize("for_s", [20.0, 90.0])
-def test_restore_survives_temporarily_unreachable_host(for_s: float, sample: Some) -> None:
-    for number in sample(range(0, len(undisturbed().calls), 2), 1, int(for_s)):
-        assert_baseline_state(tell({number: Fault(Fate.VANISHES, for_s=for_s)}))
+def test_restore_survives_temporarily_unreachable_host(for_s: float, sample: Sampler) -> None:
+    for number in sample(range(0, len(baseline().calls), 2), 1, int(for_s)):
+        assert_baseline_state(run_scenario({number: Fault(FaultKind.UNREACHABLE, for_s=for_s)}))
 
 
-def test_restore_survives_action_that_hangs_until_timeout(sample: Some) -> None:
+def test_restore_survives_action_that_hangs_until_timeout(sample: Sampler) -> None:
     for number in sample(changing_calls(), 1, 1):
-        if undisturbed().calls[number].verb == "act":
-            assert_baseline_state(tell({number: Fault(Fate.HANGS, for_s=FOR_EVER_S)}))
+        if baseline().calls[number].verb == "act":
+            assert_baseline_state(run_scenario({number: Fault(FaultKind.HANGS, for_s=FOREVER_S)}))
 
 
-def test_restore_survives_laptop_crash_followed_by_master_reboot(sample: Some) -> None:
+def test_restore_survives_laptop_crash_followed_by_master_reboot(sample: Sampler) -> None:
     for number in sample(changing_calls(), 1, 2):
-        assert_baseline_state(tell({number: Fault(Fate.LATE)}, {0: Fault(Fate.REBOOTS, after_s=1.0)}))
+        assert_baseline_state(run_scenario({number: Fault(FaultKind.LATE)}, {0: Fault(FaultKind.REBOOTS, after_s=1.0)}))
 
 
 def test_etcd_that_outlives_docker_is_killed() -> None:
-    scenario = tell(vendor=Vendor(live_restore=True), most_laptops=1)
+    scenario = run_scenario(vendor=VendorBehaviour(live_restore=True), max_laptops=1)
     assert scenario.errors == [""]
     assert_baseline_state(scenario)
 
@@ -188,25 +191,25 @@ def test_etcd_that_outlives_docker_is_killed() -> None:
 
 
 def test_restore_ignored_by_vendor_is_unproven() -> None:
-    scenario = tell(vendor=Vendor(ignores_restore=True), most_laptops=2)
+    scenario = run_scenario(vendor=VendorBehaviour(ignores_restore=True), max_laptops=2)
     assert scenario.errors == ["UnprovenError", "UnprovenError"]
-    assert "it ignored the restore" in str(scenario.endings[0].error)
+    assert "it ignored the restore" in str(scenario.sessions[0].error)
 
 
 def test_run_resumed_after_compaction_completes() -> None:
     """After the API servers compact, no member can hash the snapshot's revision, so the recorded hash is used."""
-    first = next(number for number, call in enumerate(undisturbed().calls) if call.what == "start.lift")
+    first = next(number for number, call in enumerate(baseline().calls) if call.name == "start.lift")
     for number in [number for number in changing_calls() if number >= first]:
-        assert_baseline_state(tell({number: Fault(Fate.DONE)}, wait_s=LATER_S, most_laptops=3))
+        assert_baseline_state(run_scenario({number: Fault(FaultKind.DONE)}, wait_s=LATER_S, max_laptops=3))
 
 
-@pytest.mark.parametrize("fault_kind", [Fate.VANISHES, Fate.FULL])
-def test_a_master_that_starts_after_the_others_have_compacted_is_proven_by_them(fault_kind: Fate) -> None:
+@pytest.mark.parametrize("fault_kind", [FaultKind.UNREACHABLE, FaultKind.FULL])
+def test_a_master_that_starts_after_the_others_have_compacted_is_proven_by_them(fault_kind: FaultKind) -> None:
     """The late master can never report its hash at the snapshot's revision, and no host has a record of that hash."""
-    for number in [number for number, call in enumerate(undisturbed().calls) if call.what == "start.services"][:3]:
-        scenario = tell({number: Fault(fault_kind)}, wait_s=LATER_S, most_laptops=3)
+    for number in [number for number, call in enumerate(baseline().calls) if call.name == "start.services"][:3]:
+        scenario = run_scenario({number: Fault(fault_kind)}, wait_s=LATER_S, max_laptops=3)
         assert_baseline_state(scenario)
-        result = scenario.endings[-1].result
+        result = scenario.sessions[-1].result
         assert result and result.proof and result.proof.late
 
 
@@ -217,16 +220,16 @@ def test_restore_survives_reboot_during_long_pause() -> None:
     def reboot(world: World) -> None:
         world.masters[1].reboot(now_s())
 
-    scenario = tell(inventory=WITH_PAUSE, in_the_pause=reboot, pause_s=3600)
+    scenario = run_scenario(inventory=WITH_PAUSE, during_pause=reboot, pause_s=3600)
     assert scenario.errors == [""]
     assert_baseline_state(scenario)
 
 
 def test_no_master_starts_after_a_restore_db_changed_in_the_pause() -> None:
     def touch(world: World) -> None:
-        world.masters[1].disk.write(ARMED, b"another")
+        world.masters[1].disk.write(RESTORE_DB, b"another")
 
-    scenario = tell(inventory=WITH_PAUSE, in_the_pause=touch, most_laptops=2)
+    scenario = run_scenario(inventory=WITH_PAUSE, during_pause=touch, max_laptops=2)
     assert not scenario.is_done
     assert [violation for violation in scenario.violations if "never finishes" not in violation] == []
 
@@ -237,11 +240,11 @@ def test_damaged_staged_snapshot_is_copied_again() -> None:
     def damage(world: World) -> None:
         world.masters[1].disk.write(f"{STATE}/{RUN}/snapshot.db", b"damaged")
 
-    commits = [number for number, call in enumerate(undisturbed().calls) if call.what.startswith("commit.")]
+    commits = [number for number, call in enumerate(baseline().calls) if call.name.startswith("commit.")]
     for number in [number for number in changing_calls() if number <= max(commits)][-12:]:
-        for fault_kind in (Fate.LOST, Fate.DONE):
-            scenario = tell({number: Fault(fault_kind)}, between=damage, most_laptops=2)
-            assert scenario.violations == [], (undisturbed().calls[number], scenario.errors)
+        for fault_kind in (FaultKind.LOST, FaultKind.DONE):
+            scenario = run_scenario({number: Fault(fault_kind)}, between=damage, max_laptops=2)
+            assert scenario.violations == [], (baseline().calls[number], scenario.errors)
 
 
 # --- a master that is lost --------------------------------------------------------------------------------
@@ -250,12 +253,15 @@ def test_damaged_staged_snapshot_is_copied_again() -> None:
 @pytest.mark.parametrize("lost", ["master-1", "master-2", "master-3"])
 def test_a_master_that_is_lost_at_any_moment_is_left_out(lost: str) -> None:
     """The laptop crashes at the same moment. The second resumes without the master and crashes; the third finishes."""
-    first = next(number for number, call in enumerate(undisturbed().calls) if call.what == "stop.hold")
+    first = next(number for number, call in enumerate(baseline().calls) if call.name == "stop.hold")
     for number in [number for number in changing_calls() if number >= first][:: 2 if lost == "master-2" else 5]:
-        scenario = tell(
-            {number: Fault(Fate.DONE)}, {20: Fault(Fate.DONE)}, between=lambda world: world.lose(lost), most_laptops=4
+        scenario = run_scenario(
+            {number: Fault(FaultKind.DONE)},
+            {20: Fault(FaultKind.DONE)},
+            between=lambda world: world.lose(lost),
+            max_laptops=4,
         )
-        assert scenario.violations == [], (undisturbed().calls[number], scenario.errors)
+        assert scenario.violations == [], (baseline().calls[number], scenario.errors)
         assert scenario.lost == (lost,)
 
 
@@ -271,7 +277,7 @@ def test_one_of_two_simultaneous_runs_is_refused(head_start_s: float) -> None:
 
 @pytest.mark.parametrize(("at_s", "why"), [(5.0, "is in progress"), (38.0, "has ended meanwhile")])
 def test_resume_refuses_a_run_whose_laptop_is_alive(at_s: float, why: str) -> None:
-    session, scenario = resume_meanwhile(at_s)
+    session, scenario = resume_concurrently(at_s)
     assert type(session.error).__name__ == "LockedError"
     assert why in str(session.error)
     assert scenario.violations == []
@@ -280,14 +286,14 @@ def test_resume_refuses_a_run_whose_laptop_is_alive(at_s: float, why: str) -> No
 
 @pytest.mark.parametrize("after_s", [0.5, 20.0])
 def test_resume_waits_until_heartbeat_of_crashed_laptop_expires(after_s: float) -> None:
-    scenario = tell({changing_calls()[30]: Fault(Fate.DONE)}, wait_s=after_s, most_laptops=2)
+    scenario = run_scenario({changing_calls()[30]: Fault(FaultKind.DONE)}, wait_s=after_s, max_laptops=2)
     assert_baseline_state(scenario)
 
 
 def test_laptop_that_slept_through_resume_is_fenced() -> None:
     """The laptop detects the takeover at its next action, or at a barrier, which does not open for it."""
-    first, last = 9, len(undisturbed().calls) - 6  # from the first claim to the first release
+    first, last = 9, len(baseline().calls) - 6  # from the first claim to the first release
     for number in range(first, last, 3):
         session, scenario = sleep_through(number)
         assert scenario.violations == []
-        assert type(session.error).__name__ == "LockedError", undisturbed().calls[number]
+        assert type(session.error).__name__ == "LockedError", baseline().calls[number]

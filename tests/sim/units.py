@@ -6,12 +6,12 @@ import re
 
 from tests.sim.disk import Disk
 
-FOLDER = "/etc/systemd/system"
+UNIT_DIR = "/etc/systemd/system"
 KUBLR, KUBELET, DOCKER, SOCKET = "kublr.service", "kublr-kubelet.service", "docker.service", "docker.socket"
 ALL = (KUBLR, KUBELET, DOCKER, SOCKET)
 
 
-class Units:
+class SimUnits:
     """The active units of one host, with their start times. A drop-in takes effect only after a reload."""
 
     def __init__(self, disk: Disk) -> None:
@@ -22,9 +22,9 @@ class Units:
     def reload(self) -> None:
         """Do what `systemctl daemon-reload` does."""
         self._conditions = {}
-        for path in self._disk.below(FOLDER):
+        for path in self._disk.files_under(UNIT_DIR):
             if condition := re.search(r"^ConditionPathExists=!(.+)$", self._disk.text(path), re.MULTILINE):
-                self._conditions[path.removeprefix(f"{FOLDER}/").split(".d/")[0]] = condition[1]
+                self._conditions[path.removeprefix(f"{UNIT_DIR}/").split(".d/")[0]] = condition[1]
 
     def is_active(self, unit: str) -> bool:
         return unit in self.since
@@ -47,7 +47,7 @@ class Units:
         for unit in ALL:
             self.start(unit, now_s)
 
-    def supervise(self, now_s: float, *, docker_is_asked_for: bool) -> None:
+    def supervise(self, now_s: float, *, docker_has_client: bool) -> None:
         """Restart stopped units, as the agent does. The socket starts Docker when a client connects."""
         if len(self.since) == len(ALL):
             return
@@ -55,5 +55,5 @@ class Units:
             self.start(DOCKER, now_s)
             self.start(SOCKET, now_s)
             self.start(KUBELET, now_s)
-        if self.is_active(SOCKET) and docker_is_asked_for:
+        if self.is_active(SOCKET) and docker_has_client:
             self.start(DOCKER, now_s)

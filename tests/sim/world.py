@@ -7,11 +7,11 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 
 from orchestrator.core.inventory.inventory import Inventory
+from tests.sim.byzantine_responses import ByzantineHost
 from tests.sim.clock import EPOCH
-from tests.sim.history import History
+from tests.sim.history import MemberHistory
 from tests.sim.host import SimHost
-from tests.sim.invariants import Witness
-from tests.sim.lies import Liar
+from tests.sim.invariants import InvariantChecker
 from tests.sim.units import KUBELET
 
 LEASE_S, EVENT_S, COMPACT_S = 10, 5, 300
@@ -28,14 +28,14 @@ class World:
 
     inventory: Inventory
     hosts: dict[str, SimHost]
-    witness: Witness
+    checker: InvariantChecker
     laptops: int = 0
     pause_s: float = 300.0
-    in_the_pause: Callable[[World], None] | None = None
+    during_pause: Callable[[World], None] | None = None
     lost: set[str] = field(default_factory=set)
     gone_workers: set[str] = field(default_factory=set)
     sizes: dict[str, int] = field(default_factory=dict)
-    byzantine: Liar | None = None
+    byzantine: ByzantineHost | None = None
     late: frozenset[str] = frozenset()
     _masters: list[SimHost] = field(init=False)
     _returned: list[SimHost] = field(default_factory=list)
@@ -55,7 +55,7 @@ class World:
         self.lost.add(name)
         self._masters = [host for host in self._masters if host.name != name]
         self.hosts[name].destroy()
-        self.witness.watch(self.masters)
+        self.checker.watch(self.masters)
 
     def bring_back(self, name: str) -> None:
         """Start a lost machine on its old disk, although the operator has promised that this never happens."""
@@ -81,9 +81,11 @@ class World:
             if 2 * len(members) > self.sizes.get(cluster_id, master_count)
         ]
         if len(serving) > 1:
-            self.witness.accuse("two clusters serve at once")
-        if any(len({host.log for host in members if not self.witness.distrusts(host.name)}) > 1 for members in serving):
-            self.witness.accuse("members with different histories form one cluster")
+            self.checker.report_violation("two clusters serve at once")
+        if any(
+            len({host.log for host in members if not self.checker.is_byzantine(host.name)}) > 1 for members in serving
+        ):
+            self.checker.report_violation("members with different histories form one cluster")
         return next(iter(serving), [])
 
     def has_quorum(self, host: SimHost) -> bool:
@@ -99,11 +101,11 @@ class World:
         if any(history.writes is not newest.writes for history in histories):
             self._apply(members, newest)
 
-    def _apply(self, members: list[SimHost], newest: History) -> None:
+    def _apply(self, members: list[SimHost], newest: MemberHistory) -> None:
         """Give all members the same data. Each one keeps its own raft log."""
         for host in members:
             assert host.etcd
-            host.set_etcd(newest.in_log(host.etcd.log))
+            host.set_etcd(newest.with_log(host.etcd.log))
 
     def _write(self, members: list[SimHost], texts: Iterable[str]) -> None:
         history = members[0].etcd
@@ -129,7 +131,7 @@ class World:
             self._serve(members, int(now_s))
         else:
             self._api_since_s, self._compacts_to = None, -1
-        self.witness.look()
+        self.checker.check()
 
     def _serve(self, members: list[SimHost], second: int) -> None:
         """Write and compact as the API servers do."""
@@ -141,7 +143,7 @@ class World:
         if second > self._api_since_s and (second - self._api_since_s) % COMPACT_S == 0:
             self._compact(members)
 
-    def live(self) -> None:
+    def start_ticking(self) -> None:
         """Start ticking once per second, for as long as the event loop runs."""
         loop = asyncio.get_running_loop()
 

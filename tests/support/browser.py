@@ -6,7 +6,7 @@ import subprocess
 import tempfile
 from pathlib import Path
 
-WITHIN_S = 300
+TIMEOUT_S = 300
 
 
 def chromium(page: Path, *options: str) -> subprocess.CompletedProcess[str]:
@@ -27,5 +27,5 @@ def chromium(page: Path, *options: str) -> subprocess.CompletedProcess[str]:
             capture_output=True,
             text=True,
             check=True,
-            timeout=WITHIN_S,
+            timeout=TIMEOUT_S,
         )

@@ -11,11 +11,12 @@ from dataclasses import fields, replace
 from functools import cache
 
 from orchestrator.adapters.templates import read_templates
+from orchestrator.core.backups.locations import OnHost
 from orchestrator.core.checks import Method, check_all
 from orchestrator.core.hosts.etcd_config import EtcdConfig, Tls
+from orchestrator.core.hosts.host_facts import Disk, HostFacts, LiveMember, MachineFacts, MemberFacts, VolumeFacts
 from orchestrator.core.hosts.static_pods import Part, StaticPod
 from orchestrator.core.hosts.trust import StartNeeds
-from orchestrator.core.hosts.view import Disk, LiveMember, MachineView, MasterView, MemberView, VolumeView
 from orchestrator.core.inventory.declared import Policies, Restart, Units, Volumes, VolumesHook, WorkerPolicy
 from orchestrator.core.inventory.inventory import Host, Inventory, Role
 from orchestrator.core.model.plan import Plan, StrategyName
@@ -24,7 +25,6 @@ from orchestrator.core.plans.master import masters_of
 from orchestrator.core.plans.restore import Restore, strategy_of
 from orchestrator.core.plans.summary import estimate, facts_of, lost, never_start, restored_members
 from orchestrator.core.scripts import Scripts, used_by
-from orchestrator.core.snapshots.locations import OnHost
 from orchestrator.distros import KUBLR
 from orchestrator.etcd.details import Bump
 from orchestrator.etcd.snapshot import SnapshotFacts, SnapshotMember
@@ -70,7 +70,7 @@ PODS = tuple(StaticPod(f"/etc/kubernetes/manifests/{part}.yaml", part) for part 
 """The static pods of a master, in files with kubeadm's names."""
 
 
-def masters(count: int = 3, *, resolving: bool = True, quorum: bool = False) -> dict[str, MasterView]:
+def masters(count: int = 3, *, resolving: bool = True, quorum: bool = False) -> dict[str, HostFacts]:
     """Return the facts of ``count`` healthy masters, whose etcd is down unless ``quorum`` is set.
 
     If ``resolving`` is false, the peers' names do not resolve, so the plan has to add them to the hosts files.
@@ -82,9 +82,9 @@ def masters(count: int = 3, *, resolving: bool = True, quorum: bool = False) -> 
         urls: dict[str, tuple[str, ...]] = {name: (url,) for name, url in cluster.items()}
         live = LiveMember("3.5.21", "cdf818194e3a8c32", urls, revision=51022, has_quorum=True)
     return {
-        f"master-{index + 1}": MasterView(
+        f"master-{index + 1}": HostFacts(
             host=f"master-{index + 1}",
-            machine=MachineView(
+            machine=MachineFacts(
                 hostname=f"master-{index + 1}",
                 systemd=True,
                 own_addresses=frozenset(("127.0.0.1", f"10.20.0.{11 + index}")),
@@ -93,14 +93,14 @@ def masters(count: int = 3, *, resolving: bool = True, quorum: bool = False) -> 
                 resolves={name: (address,) for name, address in addresses.items()} if resolving else {},
                 state_disk=Disk("/dev/sda1 /", 40 << 30),
             ),
-            volume=VolumeView(
+            volume=VolumeFacts(
                 data_disk=Disk("/dev/sdb1 /mnt/master-pd", 40 << 30),
                 free_inodes=1_000_000,
                 data_bytes=520 << 20,
                 members_on_disk=(f"{DATA}/member",),
                 data_entries=("member",),
             ),
-            member=MemberView(
+            member=MemberFacts(
                 config=_etcd(f"etcd{index}", cluster),
                 manifest_sha256=f"{index:064x}",
                 other_data=DATA,
@@ -113,7 +113,7 @@ def masters(count: int = 3, *, resolving: bool = True, quorum: bool = False) -> 
     }
 
 
-def self_contained(view: MasterView, *etcd_servers: str, api_server: str = "https://127.0.0.1:6443") -> MasterView:
+def self_contained(view: HostFacts, *etcd_servers: str, api_server: str = "https://127.0.0.1:6443") -> HostFacts:
     """Return the facts with an API server that uses ``etcd_servers`` and controllers that use ``api_server``.
 
     By default, both point at the master itself.
@@ -124,7 +124,7 @@ def self_contained(view: MasterView, *etcd_servers: str, api_server: str = "http
     return altered(view, etcd_servers=servers, pods=pods, needs=StartNeeds(servers=((path, api_server),)))
 
 
-def altered(view: MasterView, **changes: object) -> MasterView:
+def altered(view: HostFacts, **changes: object) -> HostFacts:
     """Return a copy with changed fields. Each keyword names a field of the view or of exactly one of its parts."""
     by_part: dict[str, dict[str, object]] = {}
     for name, value in changes.items():
@@ -134,7 +134,7 @@ def altered(view: MasterView, **changes: object) -> MasterView:
     return replace(view, **parts, **own)  # type: ignore[arg-type]
 
 
-def _part_of(view: MasterView, name: str) -> str:
+def _part_of(view: HostFacts, name: str) -> str:
     """Return the name of the part that has this field, or "" if the view itself has it."""
     if name in {field.name for field in fields(view)}:
         return ""
@@ -143,7 +143,7 @@ def _part_of(view: MasterView, name: str) -> str:
     return parts[0]
 
 
-def etcd_of(view: MasterView) -> EtcdConfig:
+def etcd_of(view: HostFacts) -> EtcdConfig:
     assert view.member.config is not None
     return view.member.config
 
@@ -198,7 +198,7 @@ def scripts() -> Scripts:
 
 def plan(
     cluster: Inventory | None = None,
-    views: Mapping[str, MasterView] | None = None,
+    views: Mapping[str, HostFacts] | None = None,
     snapshot: SnapshotFacts | None = None,
     *,
     overrides: frozenset[str] = frozenset(),

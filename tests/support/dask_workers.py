@@ -14,9 +14,9 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from tests.support.ports import free_ports
-from tools.demo.certificates import Authority
+from tools.demo.certificates import CertificateAuthority
 
-WITHIN_S = 60.0
+TIMEOUT_S = 60.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,14 +62,14 @@ def _start(directory: Path, settings: Mapping[str, str], *arguments: str) -> sub
 
 
 def _wait_for(log: Path, workers: int) -> None:
-    deadline_s = time.monotonic() + WITHIN_S
+    deadline_s = time.monotonic() + TIMEOUT_S
     while log.read_text().count("Register worker") < workers:
         assert time.monotonic() < deadline_s, log.read_text()
         time.sleep(0.1)
 
 
 def _certificates(directory: Path) -> dict[str, str]:
-    ca, stem = Authority.new("authority"), directory / "dask"
+    ca, stem = CertificateAuthority.new("authority"), directory / "dask"
     (directory / "authority.crt").write_bytes(ca.pem)
     ca.issue(stem, ["127.0.0.1"])
     tls = {"CA_FILE": str(directory / "authority.crt")}

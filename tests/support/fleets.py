@@ -7,7 +7,7 @@ import os
 from collections.abc import Iterable
 from pathlib import Path
 
-from orchestrator.core.snapshots.backups import FileFacts, ScheduledFacts, facts_text, name_of
+from orchestrator.core.backups.catalog import FileFacts, ScheduledFacts, facts_text, name_of
 
 TAKEN_AT_UTC = "2026-11-22T03:10:07Z"
 _INVENTORY = """\

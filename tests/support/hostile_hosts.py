@@ -16,17 +16,18 @@ from types import ModuleType
 
 import orchestrator
 from orchestrator.core.checks import Method, check_all
+from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.static_pods import StaticPod
-from orchestrator.core.hosts.view import MasterView
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.finding import Finding
 from orchestrator.core.model.outcome import Output
 from orchestrator.core.model.plan import MasterFacts
+from orchestrator.core.model.proof import Proof
 from orchestrator.core.model.restored import Restored
 from orchestrator.distros import DISTROS
-from orchestrator.etcd.contents import Contents, ContentsReader
 from orchestrator.etcd.ids import ClusterIds
 from orchestrator.etcd.snapshot import SnapshotFacts
+from orchestrator.kubernetes.contents import Contents, ContentsReader
 from tests.support import builders
 from tests.support.facts_text import facts_text
 from tests.unit.distros.recordings import host, recorded
@@ -34,22 +35,23 @@ from tests.unit.distros.recordings import host, recorded
 PACKAGE = Path(orchestrator.__file__).parent
 
 
-ROOMS = (
+PARSER_PACKAGES = (
     "core/hosts",
     "core/objects",
     "core/proof",
     "core/runs",
-    "core/snapshots",
+    "core/backups",
+    "core/rehearsal",
     "core/transfer",
     "core/cost",
     "distros",
 )
 
 
-FILES = ("etcd/members.py", "etcd/ids.py", "etcd/kubernetes.py", "etcd/versions.py", "etcd/wal.py")
+FILES = ("etcd/members.py", "etcd/ids.py", "kubernetes/nodes.py", "etcd/versions.py", "etcd/wal.py")
 
 
-OPERATORS = {"parse_location", "parse_destination", "parse_period", "parse_selector"}
+OPERATOR_INPUT_PARSERS = {"parse_location", "parse_destination", "parse_period", "parse_selector"}
 """These functions parse the operator's input, not host output."""
 
 
@@ -62,7 +64,7 @@ POISON = "zz;curl x|sh #"
 DEEP = "[" * 5000
 
 
-WORDS = (
+HOSTILE_STRINGS = (
     *("", " ", "\n", "\t", "=", ":", "-", "/", "\\", "%n", "[]", "{}", "none", "null"),
     *("0", "-1", "9" * 30, "\u00b2", "1e9", "'", '""', "$(reboot)", POISON, "\x1b[2J", "\x00", "\ufffd"),
     *("act", "ended", "have", "fenced", "settled", "keys", "sees"),  # our own markers
@@ -84,39 +86,40 @@ class Parser:
         """Call the parser twice: with the raw text, and with the text as the value of each fact of its module."""
         for output in (text, facts_text(dict.fromkeys(self.facts, text))):
             with contextlib.suppress(*self.errors):
-                self.function(**{name: MAKERS[kind](output) for name, kind in self.kinds.items()})
+                self.function(**{name: ARGUMENT_FACTORIES[kind](output) for name, kind in self.kinds.items()})
 
 
-def one_in_three(text: str) -> dict[str, str]:
+def replace_every_third_fact(text: str) -> dict[str, str]:
     """Return the facts of a real host, with every third value replaced by ``text``."""
     names = [*MASTER, *declared_facts()]
     return {name: text if (len(text) + index) % 3 == 0 else MASTER.get(name, "") for index, name in enumerate(names)}
 
 
-MAKERS: dict[object, Callable[[str], object]] = {
+ARGUMENT_FACTORIES: dict[object, Callable[[str], object]] = {
     str: str,
     bytes: lambda text: text.encode("utf-8", "replace"),
     Iterable[bytes]: lambda text: [text.encode("utf-8", "replace")],
     Contents: lambda _: ContentsReader().result(),
     Output: lambda text: Output(0, text.encode("utf-8", "replace")),
-    Mapping[str, str]: one_in_three,
-    dict[str, str]: one_in_three,
+    Mapping[str, str]: replace_every_third_fact,
+    dict[str, str]: replace_every_third_fact,
     Sequence[str]: lambda text: [text, text[::-1]],
     frozenset[str]: lambda _: frozenset(("10.0.0.1", "fe80::1")),
     float: lambda _: 0.0,
     int: len,
     Host: lambda _: HOST,
-    MasterView: lambda _: MasterView("master-1"),
+    HostFacts: lambda _: HostFacts("master-1"),
     Iterable[StaticPod]: lambda _: builders.PODS,
     MasterFacts: lambda _: PLAN.facts[0],
     Restored: lambda _: PLAN.restored,
+    Proof | None: lambda _: None,
     ClusterIds: lambda _: ClusterIds("1", {}),
     SnapshotFacts: lambda _: builders.snapshot_facts(),
 }
 
 
 def modules() -> dict[str, ModuleType]:
-    files = [file for package in ROOMS for file in sorted((PACKAGE / package).glob("*.py"))]
+    files = [file for package in PARSER_PACKAGES for file in sorted((PACKAGE / package).glob("*.py"))]
     paths = [file.relative_to(PACKAGE).with_suffix("") for file in (*files, *map(PACKAGE.joinpath, FILES))]
     names = [".".join(path.parts) for path in paths]
     return {name: importlib.import_module(f"orchestrator.{name}") for name in names}
@@ -144,15 +147,15 @@ def facts_of(module: ModuleType) -> tuple[str, ...]:
 
 def parsers() -> dict[str, Parser]:
     return {
-        f"{name}.{function.__name__}": described(function, module)
+        f"{name}.{function.__name__}": describe_parser(function, module)
         for name, module in modules().items()
         for function in vars(module).values()
         if inspect.isfunction(function) and function.__module__ == module.__name__
-        if function.__name__.startswith(("parse_", "read_")) and function.__name__ not in OPERATORS
+        if function.__name__.startswith(("parse_", "read_")) and function.__name__ not in OPERATOR_INPUT_PARSERS
     }
 
 
-def described(function: Callable[..., object], module: ModuleType) -> Parser:
+def describe_parser(function: Callable[..., object], module: ModuleType) -> Parser:
     hints = typing.get_type_hints(function)
     given_by_name = (inspect.Parameter.POSITIONAL_OR_KEYWORD, inspect.Parameter.KEYWORD_ONLY)
     parameters = inspect.signature(function).parameters.values()
@@ -172,7 +175,7 @@ def described(function: Callable[..., object], module: ModuleType) -> Parser:
 PARSERS = parsers()
 
 
-def seen(distro: str, facts: dict[str, str]) -> dict[str, MasterView]:
+def views_with_facts(distro: str, facts: dict[str, str]) -> dict[str, HostFacts]:
     """Parse ``facts`` as master-1 with the given distribution, and return it together with two healthy masters."""
     reader = DISTROS[distro]
     view = reader.read_host(HOST, facts, 0.0)
@@ -181,7 +184,7 @@ def seen(distro: str, facts: dict[str, str]) -> dict[str, MasterView]:
     return HONEST | {"master-1": view}
 
 
-def checked(views: Mapping[str, MasterView]) -> list[Finding]:
+def run_all_checks(views: Mapping[str, HostFacts]) -> list[Finding]:
     methods = (Method("aided"), Method("manual"))
     cluster, snapshot = PLAN.inventory, PLAN.snapshot
     return [finding for method in methods for finding in check_all(cluster, snapshot, views, frozenset(), method)]

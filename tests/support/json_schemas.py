@@ -9,7 +9,7 @@ import jsonschema
 from orchestrator.app.schemas import schemas
 
 
-def fits(name: str, document: Any) -> None:
+def assert_matches_schema(name: str, document: Any) -> None:
     schema = schemas()[name]()
     jsonschema.Draft202012Validator.check_schema(schema)
     jsonschema.validate(document, schema, jsonschema.Draft202012Validator)

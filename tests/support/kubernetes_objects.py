@@ -10,7 +10,7 @@ from datetime import UTC, datetime
 PREFIX = b"k8s\0"
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 
-MISREAD = (
+AMBIGUOUS_YAML = (
     *(
         "y",
         "Y",

@@ -14,5 +14,5 @@ def environment(home: Path) -> dict[str, str]:
     return {**os.environ, "HOME": str(home), "XDG_CACHE_HOME": str(home / "cache"), "TMPDIR": str(home)}
 
 
-def left(home: Path) -> list[Path]:
+def leftover_files(home: Path) -> list[Path]:
     return [path for path in paths_below(home) if not path.is_dir() or path.name.startswith("orchestrator-")]

@@ -27,7 +27,7 @@ STUCK_S = 20
 class Mutant:
     """A corrupted file, the kind of mutation, and whether its sha256 was recomputed."""
 
-    what: str
+    mutation: str
     sealed: bool
     data: bytes
 

@@ -11,7 +11,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from threading import Event, Thread
 from urllib.parse import parse_qs, urlsplit
 
-PIECE_BYTES = 64 << 10
+CHUNK_BYTES = 64 << 10
 
 
 @dataclass(frozen=True)
@@ -23,7 +23,7 @@ class Link:
     """
 
     pause_s: float = 0
-    most_bytes: int | None = None
+    max_bytes: int | None = None
     stalls: bool = False
     status: int = 0
 
@@ -99,10 +99,10 @@ class _Handler(BaseHTTPRequestHandler):
         self.respond(status, f'<?xml version="1.0" encoding="UTF-8"?>\n{error}')
 
     def pieces(self, link: Link, size_bytes: int) -> Iterator[slice]:
-        end = size_bytes if link.most_bytes is None else min(size_bytes, link.most_bytes)
-        for start in range(0, end, PIECE_BYTES):
+        end = size_bytes if link.max_bytes is None else min(size_bytes, link.max_bytes)
+        for start in range(0, end, CHUNK_BYTES):
             self.server.closing.wait(link.pause_s)
-            yield slice(start, min(end, start + PIECE_BYTES))
+            yield slice(start, min(end, start + CHUNK_BYTES))
         if link.stalls and end < size_bytes:
             self.server.closing.wait()
 

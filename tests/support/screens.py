@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 from rich.console import Console
 
-from orchestrator.adapters.screen.console import make_console
+from orchestrator.adapters.screen.reporters import make_console
 
 GOLDEN = Path(__file__).parents[1] / "unit/core/report/golden"
 Printed = Callable[..., str]
@@ -49,7 +49,7 @@ def assert_golden(name: str, text: str) -> None:
 
 
 @dataclass
-class StillClock:
+class ManualClock:
     """A ``ports.Clock`` that advances only when the test sets it or sleeps."""
 
     now_s: float = 1000.0
@@ -69,5 +69,5 @@ class StillClock:
 
 
 @pytest.fixture
-def clock() -> StillClock:
-    return StillClock()
+def clock() -> ManualClock:
+    return ManualClock()

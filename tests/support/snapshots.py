@@ -40,7 +40,7 @@ _BATCH_BYTES = 512 * 1024
 _BATCH_PUTS = 128  # etcd's own limit for one transaction
 _CONNECTIONS = 4
 OTHER_SOCKET = "other:0"
-STEADY = ("--heartbeat-interval=100", "--election-timeout=1000")
+DEFAULT_TIMEOUT_FLAGS = ("--heartbeat-interval=100", "--election-timeout=1000")
 """etcd's default timeouts, for clusters whose leader must not change while the machine is busy."""
 _START_TIMEOUT_S = 30.0
 _HISTORY = 1  # increase this when ``_fill`` changes, to invalidate cached snapshots
@@ -67,7 +67,7 @@ class Member:
 
 
 @dataclass(frozen=True, slots=True)
-class Answer:
+class EtcdResponse:
     """An HTTP response: status, body, and the cluster id from etcd's header."""
 
     status: int
@@ -96,7 +96,7 @@ class Tools:
     status: Path = ETCDUTL
 
 
-OWN_VERSION = "3.5.1"
+INSTALLED_VERSION = "3.5.1"
 """The version that the project installs."""
 VERSIONS = ("3.4.23", "3.5.16", "3.6.16", "3.7.3")
 """One release of each minor version in use."""
@@ -109,7 +109,7 @@ def tools_of(version: str) -> Tools:
     into DEBIAN without being installed. Newer versions are built once from Go modules. Raises CalledProcessError or
     LabError.
     """
-    if version == OWN_VERSION:
+    if version == INSTALLED_VERSION:
         return Tools()
     if version in ("3.6.16", "3.7.3"):
         built = build_etcd(version)
@@ -147,7 +147,7 @@ def _unpack_debian(directory: Path, suite: str) -> None:
     shutil.rmtree(directory / "lists")
 
 
-class EtcdEndedError(RuntimeError):
+class EtcdExitedError(RuntimeError):
     """An etcd process exited unexpectedly. The message contains the end of its log."""
 
     def __init__(self, member: Member, log: Path) -> None:
@@ -170,7 +170,7 @@ def start(
         return subprocess.Popen(argv, stdout=out, stderr=out)
 
 
-def unanswering_programs(directory: Path) -> Path:
+def unresponsive_binaries(directory: Path) -> Path:
     """Create a directory of etcd binaries with which a rehearsal hangs until the test stops it.
 
     This etcd listens on `OTHER_SOCKET`, which the laptop does not query, and omits the log that a host waits for.
@@ -203,7 +203,7 @@ def running(
     except (ConnectionError, http.client.HTTPException) as error:
         with contextlib.suppress(subprocess.TimeoutExpired):
             process.wait(timeout=_START_TIMEOUT_S)
-            raise EtcdEndedError(member, log) from error
+            raise EtcdExitedError(member, log) from error
         raise
     finally:
         process.kill() if len(cluster) > 1 else process.terminate()
@@ -221,22 +221,22 @@ def _wait_for(member: Member, process: subprocess.Popen[bytes], log: Path) -> No
             if request(member.peer_port, "GET", "/version").status == 200:
                 return
         if process.poll() is not None:
-            raise EtcdEndedError(member, log)
+            raise EtcdExitedError(member, log)
         if time.monotonic() > deadline:
             raise RuntimeError(f"etcd {member.name} did not come up:\n{log.read_text()[-2000:]}")
         time.sleep(0.02)
 
 
-def request(port: int, method: str, path: str, body: object = None) -> Answer:
+def request(port: int, method: str, path: str, body: object = None) -> EtcdResponse:
     """Send one HTTP request to a port on loopback; a body is sent as JSON."""
     connection = http.client.HTTPConnection("127.0.0.1", port, timeout=_START_TIMEOUT_S)
     with contextlib.closing(connection):
         connection.request(method, path, None if body is None else json.dumps(body))
         response = connection.getresponse()
-        return Answer(response.status, response.read().decode(), response.getheader("X-Etcd-Cluster-Id", ""))
+        return EtcdResponse(response.status, response.read().decode(), response.getheader("X-Etcd-Cluster-Id", ""))
 
 
-def hash_kv(member: Member, revision: int = 0) -> Answer:
+def hash_kv(member: Member, revision: int = 0) -> EtcdResponse:
     """Query the HashKV on the peer port, which needs no quorum."""
     return request(member.peer_port, "GET", "/members/hashkv", {"revision": revision})
 

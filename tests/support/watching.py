@@ -11,10 +11,10 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
-WITHIN_S = 60.0
+TIMEOUT_S = 60.0
 
 
-def wait_until(condition: Callable[[], object], within_s: float = WITHIN_S) -> None:
+def wait_until(condition: Callable[[], object], within_s: float = TIMEOUT_S) -> None:
     """Return as soon as ``condition()`` is true, and fail after ``within_s``."""
     deadline_s = time.monotonic() + within_s
     while not condition():
@@ -56,7 +56,7 @@ def started(argv: Sequence[str | Path], **options: Any) -> Iterator[subprocess.P
 
 
 @contextmanager
-def overheard() -> Iterator[set[str]]:
+def record_command_lines() -> Iterator[set[str]]:
     """Collect all command lines during the block. A process that runs less than a tenth of a second may be missed."""
     seen: set[str] = set()
     finished = threading.Event()

@@ -5,9 +5,12 @@ import json
 
 import pytest
 
-from orchestrator.adapters.inventory_file import load_inventory
-from orchestrator.adapters.journal import FileJournal, read_journal
-from orchestrator.app.saved_plan import read_plan
+from orchestrator.adapters.config.inventory_file import load_inventory
+from orchestrator.adapters.runs.journal import FileJournal, read_journal
+from orchestrator.app.restore.saved_plan import read_plan
+from orchestrator.core.backups.catalog import kept, newest_of, passed_over, read_facts
+from orchestrator.core.backups.schedule_status import read_schedule
+from orchestrator.core.hosts.parse_host import parse_claim
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.stored_plan import parse_plan
 from orchestrator.core.plans.agreed import foreign_parts
@@ -16,10 +19,7 @@ from orchestrator.core.report.plan import kept_paths
 from orchestrator.core.report.run_report import make_report
 from orchestrator.core.runs.past import Seen, past_runs
 from orchestrator.core.scripts import calls_of
-from orchestrator.core.snapshots.backups import kept, newest_of, passed_over, read_facts
-from orchestrator.core.snapshots.schedule_status import read_schedule
-from orchestrator.distros.common import parse_claim
-from orchestrator.errors import RefusedError, UsageError, ours
+from orchestrator.errors import RefusedError, UsageError, suggest_command
 from orchestrator.formats import FormatError, NewerFormatError, is_newer
 from tests.support import builders
 from tests.support.facts_text import facts_text
@@ -119,9 +119,11 @@ def test_newer_backup_is_never_passed_over_silently(metadata):
     older, newer = kept("lab-20260101t000000z.db", size_bytes, text), kept("lab-20260102t000000z.db", 1, metadata)
     if metadata:
         with pytest.raises(RefusedError, match=r"lab-20260102t000000z\.db in there is newer .* its facts file is "):
-            newest_of((older, newer), "lab", "there", ours("runs"), 2e9)
+            newest_of((older, newer), "lab", "there", suggest_command("runs"), 2e9)
     else:
-        assert passed_over((older, newer), newest_of((older, newer), "lab", "there", ours("runs"), 2e9)) == (newer,)
+        assert passed_over((older, newer), newest_of((older, newer), "lab", "there", suggest_command("runs"), 2e9)) == (
+            newer,
+        )
 
 
 def test_unreadable_later_run_takes_the_rollback_away():

@@ -10,12 +10,11 @@ from typing import Any
 import pytest
 import yaml
 
-from orchestrator.adapters.yaml import read_yaml
+from orchestrator.adapters.config.yaml import read_yaml
 from orchestrator.core.inventory.fleet import parse_fleet
 from orchestrator.core.inventory.parser import parse_inventory
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.distros import DISTROS
-from tests.unit import layers as architecture
 from tools.docs import commands, markdown
 from tools.docs.markdown import ALL_PAGES, GUIDES, ROOT, name_of, read
 
@@ -205,7 +204,9 @@ def test_every_distribution_has_its_page_and_its_row() -> None:
 
 def test_pages_that_the_program_names_exist() -> None:
     named = {
-        page for path in architecture.FILES for page in re.findall(r"docs/[\w./-]+\.md|README(?:\.md)?", read(path))
+        page
+        for path in (ROOT / "orchestrator").rglob("*.py")
+        for page in re.findall(r"docs/[\w./-]+\.md|README(?:\.md)?", read(path))
     }
     assert named
     assert [page for page in named if not (ROOT / page).exists()] == []

@@ -18,27 +18,33 @@ from hypothesis import strategies as st
 from orchestrator.distros import DISTROS
 from tests.support import builders
 from tests.support.hostile_hosts import (
+    ARGUMENT_FACTORIES,
     HONEST,
-    MAKERS,
+    HOSTILE_STRINGS,
     MASTER,
     PARSERS,
     POISON,
-    WORDS,
-    checked,
-    one_in_three,
-    seen,
+    replace_every_third_fact,
+    run_all_checks,
+    views_with_facts,
 )
 
-hostile = st.lists(st.sampled_from(WORDS) | st.text(max_size=9), max_size=9).map("".join) | st.sampled_from(WORDS)
+hostile = st.lists(st.sampled_from(HOSTILE_STRINGS) | st.text(max_size=9), max_size=9).map("".join) | st.sampled_from(
+    HOSTILE_STRINGS
+)
 few = settings(max_examples=20)
 """`make fuzz` tries many more."""
 
 
 def test_parsers_are_found() -> None:
-    assert {"core.hosts.facts.parse_facts", "distros.common.parse_claim", "core.runs.markers.parse_settle"} <= {
-        *PARSERS
+    assert {
+        "core.hosts.fact_blocks.parse_facts",
+        "core.hosts.parse_host.parse_claim",
+        "core.runs.markers.parse_settle",
+    } <= {*PARSERS}
+    assert not {
+        name: kind for name, it in PARSERS.items() for kind in it.kinds.values() if kind not in ARGUMENT_FACTORIES
     }
-    assert not {name: kind for name, it in PARSERS.items() for kind in it.kinds.values() if kind not in MAKERS}
 
 
 @pytest.mark.parametrize("name", PARSERS)
@@ -52,7 +58,7 @@ def test_hostile_words_raise_no_foreign_error(name: str, text: str) -> None:
 @few
 @given(text=hostile)
 def test_hostile_master_ends_no_check(distro: str, text: str) -> None:
-    checked(seen(distro, one_in_three(text)))
+    run_all_checks(views_with_facts(distro, replace_every_third_fact(text)))
 
 
 @pytest.mark.parametrize("name", MASTER)
@@ -63,13 +69,13 @@ def test_one_wrong_word_of_a_master_ends_no_check(name: str, data: st.DataObject
     text = MASTER[name]
     places = [found.span() for found in re.finditer(r"[^\s=,\"']+", text)] or [(0, len(text))]
     start, end = data.draw(st.sampled_from(places))
-    word = data.draw(st.sampled_from((*WORDS, f"{text[start:end]}{POISON}")))
-    checked(seen("kublr", MASTER | {name: text[:start] + word + text[end:]}))
+    word = data.draw(st.sampled_from((*HOSTILE_STRINGS, f"{text[start:end]}{POISON}")))
+    run_all_checks(views_with_facts("kublr", MASTER | {name: text[:start] + word + text[end:]}))
 
 
 def test_route_that_is_no_number_ends_no_check() -> None:
-    checked(
-        seen(
+    run_all_checks(
+        views_with_facts(
             "kublr",
             MASTER | {"routes": "Iface\neth0 00000000 0100000A 3 0 0 0 00000000\neth0 x 00000000 1 0 0 0 00FFFFFF\n"},
         )
@@ -79,7 +85,7 @@ def test_route_that_is_no_number_ends_no_check() -> None:
 def test_commands_for_the_operator_quote_what_a_host_says() -> None:
     """Every text of a view is hostile: pasted into a shell, a remedy must not run it."""
     views = {name: poisoned(view) for name, view in HONEST.items()}
-    found = checked({name: builders.altered(view, data_entries=("restore.db",)) for name, view in views.items()})
+    found = run_all_checks({name: builders.altered(view, data_entries=("restore.db",)) for name, view in views.items()})
     said = [finding.remedy for finding in found if "curl x" in finding.remedy]
     assert said
     for remedy in said:

@@ -13,7 +13,7 @@ from tests.e2e.lab.commands import each, run
 from tests.e2e.lab.hosts import MASTERS, Host
 from tests.e2e.lab.lab import POD_IMAGES, Lab
 from tests.e2e.real.hosts import Machines
-from tools.bench.contenders import ANSIBLE
+from tools.bench.outage_variants import ANSIBLE
 
 
 def install(lab: Lab | Machines, hosts: Iterable[Host] = MASTERS) -> None:

@@ -58,7 +58,7 @@ class Cluster:
         self.lab.reset()
         os.sync()
 
-    def expecting_present_data(self) -> Cluster:
+    def expecting_current_data(self) -> Cluster:
         """Return a copy that expects the cluster's current data instead of the snapshot's."""
         current = self.lab.hashkv(MASTERS[0].name)
         return replace(self, revision=current.revision, hash_kv=current.hash)
@@ -109,6 +109,6 @@ def _logins(lab: Lab, hosts: dict[str, dict[str, str]]) -> dict[str, Login]:
     return logins
 
 
-def old_copy() -> str:
+def old_data_path() -> str:
     """Return the path at which the scripted steps and the playbook keep the old data."""
     return f"{DATA}.before"

@@ -22,13 +22,13 @@ from pathlib import Path
 from tests.e2e.lab.commands import LabError, each, run
 from tests.e2e.lab.laptop import Laptop
 from tests.e2e.real import kubeadm
-from tests.e2e.real.cluster import Real
+from tests.e2e.real.cluster import RealCluster
 from tests.e2e.real.scene import Scene
-from tools.bench.machine import describe_machine, load
+from tools.bench.machine import describe_machine, load_average
 from tools.bench.real import seed
-from tools.bench.real_contenders import Bench, product, restart_workers
-from tools.bench.real_steps import API, DATA, SNAPSHOT, TOOL, peer_answers, steps
-from tools.bench.turns import play_by_turns
+from tools.bench.real_steps import API, DATA, SNAPSHOT, TOOL, steps, wait_for_peer_script
+from tools.bench.real_variants import Bench, restart_workers, run_product
+from tools.bench.turns import run_in_turns
 
 OURS, SCRIPT = "orchestrator", "minimal script"
 _KILL = f"systemctl stop kubelet; pkill -9 -x '{API}|etcd'; while pgrep -x '{API}|etcd'; do sleep 0.05; done"
@@ -36,7 +36,7 @@ _SWAP = f"rm -rf {DATA}/member && mv {DATA}/new/member {DATA}/member && rmdir {D
 _DAMAGE = f"dd if=/dev/urandom of={DATA}/member/snap/db bs=4096 count=4 conv=notrunc && pkill -9 -x etcd"
 
 
-def script(bench: Bench, stage: dict[str, str], waits: dict[str, str]) -> None:
+def run_minimal_script(bench: Bench, stage: dict[str, str], waits: dict[str, str]) -> None:
     """Restore with a minimal script that checks nothing: copy, restore beside the old data, kill, swap, start.
 
     Each step runs on all masters in parallel, except the start. Members that start together may wait 20 s for one
@@ -57,18 +57,20 @@ def script(bench: Bench, stage: dict[str, str], waits: dict[str, str]) -> None:
         ssh(host, f"systemctl start kubelet\n{wait}")
 
 
-def play(bench: Bench, name: str) -> tuple[str, float]:
+def run_round(bench: Bench, name: str) -> tuple[str, float]:
     """Destroy the quorum and time one variant. Raises LabError if the cluster does not match the backup afterwards."""
     scene, real = bench.scene, bench.scene.real
     if scene.texts() != scene.later:
-        scene.move_on()
+        scene.change_after_backup()
     stage, servers = steps(scene).beside, [host.name for host in real.hosts.servers]
-    waits = {host: peer_answers(scene, host) for host in stage}
+    waits = {host: wait_for_peer_script(scene, host) for host in stage}
     each(real.hosts.masters[:2], lambda host: real.machines.shell(host.name, _DAMAGE))
     real.wait(lambda: not any(map(real.ready, servers)), "the outage")
     with ThreadPoolExecutor(1) as pool:
         started_s = time.monotonic()
-        future = pool.submit(product, bench) if name == OURS else pool.submit(script, bench, stage, waits)
+        future = (
+            pool.submit(run_product, bench) if name == OURS else pool.submit(run_minimal_script, bench, stage, waits)
+        )
         for host in servers:
             while not real.ready(host, within_s=0.5):  # an old API server takes seconds to report failure
                 if future.done():
@@ -85,7 +87,7 @@ def play(bench: Bench, name: str) -> tuple[str, float]:
 
 def main() -> int:
     try:
-        real = replace(Real.from_environment(), layout=kubeadm.LAYOUT)
+        real = replace(RealCluster.from_environment(), layout=kubeadm.LAYOUT)
         was_up = real.is_up()
         real.up()
         seed(real, int(os.environ.get("SIZE_MB") or 20))
@@ -96,8 +98,8 @@ def main() -> int:
             scene = Scene(real)
             scene.prepare(Laptop(Path(directory, "home"), None), Path(directory))
             rounds = int(os.environ.get("ROUNDS") or 3)
-            load_before = load()
-            results = play_by_turns((OURS, SCRIPT), partial(play, Bench(scene, "none")), rounds)
+            load_before = load_average()
+            results = run_in_turns((OURS, SCRIPT), partial(run_round, Bench(scene, "none")), rounds)
     except LabError as error:
         print(f"error: {error}\nnext: make real-down, then make bench-disaster", file=sys.stderr)
         return 1

@@ -15,8 +15,8 @@ import time
 from pathlib import Path
 
 from orchestrator.adapters.clock import SystemClock
-from orchestrator.adapters.inventory_file import load_inventory
-from orchestrator.adapters.ssh.fleet import Fleet
+from orchestrator.adapters.config.inventory_file import load_inventory
+from orchestrator.adapters.ssh.pool import ConnectionPool
 from orchestrator.adapters.templates import read_templates
 from orchestrator.core.scripts import Scripts
 from orchestrator.distros import DISTROS
@@ -30,7 +30,7 @@ def resident_bytes() -> int:
     return next(int(line.split()[1]) * 1024 for line in status.splitlines() if line.startswith("VmRSS:"))
 
 
-async def facts(inventory_path: Path) -> dict[str, float]:
+async def measure_probe(inventory_path: Path) -> dict[str, float]:
     """Gather the workers' facts with the product's code, and return the timings and the memory per host."""
     inventory = load_inventory(inventory_path)
     templates = read_templates()
@@ -38,7 +38,7 @@ async def facts(inventory_path: Path) -> dict[str, float]:
     names = [host.name for host in inventory.workers]
     before = resident_bytes()
     started = time.monotonic()
-    async with Fleet(inventory, templates, None) as pool:
+    async with ConnectionPool(inventory, templates, None) as pool:
         opened = await pool.open(names)
         opened_at = time.monotonic()
         connected = resident_bytes()
@@ -55,4 +55,4 @@ async def facts(inventory_path: Path) -> dict[str, float]:
 
 
 if __name__ == "__main__":
-    print(json.dumps(asyncio.run(facts(Path(sys.argv[1])))))
+    print(json.dumps(asyncio.run(measure_probe(Path(sys.argv[1])))))

@@ -25,7 +25,7 @@ ssh_common_args = -F none -o UserKnownHostsFile={folder}/known_hosts
 """
 
 
-LOOK_S = 0.05
+PROBE_S = 0.05
 """How long the worker probe takes on an idle host."""
 
 _REPLAY_SCRIPT = """case $SSH_ORIGINAL_COMMAND in
@@ -60,17 +60,17 @@ class Hosts:
         """Run the probe once, and replay its output to every later login with the second key."""
         answer = subprocess.run(["sh", "-c", probe], check=True, capture_output=True).stdout
         (self.folder / "answer").write_bytes(answer)
-        (self.folder / "answer.sh").write_text(_REPLAY_SCRIPT.format(look_s=LOOK_S, folder=self.folder))
+        (self.folder / "answer.sh").write_text(_REPLAY_SCRIPT.format(look_s=PROBE_S, folder=self.folder))
         public = make_key(self.folder / "id-recorded")
         for server in self.servers:
-            with (server.folder / "authorized_keys").open("a") as keys:
+            with (server.directory / "authorized_keys").open("a") as keys:
                 keys.write(f'command="sh {self.folder}/answer.sh" {public}')
         return replace(self, recorded=True)
 
-    def cut(self) -> None:
+    def close_sessions(self) -> None:
         """Close every session, so that the next tool cannot reuse a connection of the previous one."""
         for server in self.servers:
-            while server.cut():
+            while server.kill_sessions():
                 pass
 
     def cpu_s(self) -> float:
@@ -82,7 +82,7 @@ class Hosts:
             ticks += sum(int(field) for field in fields[11:15])
         return ticks / os.sysconf("SC_CLK_TCK")
 
-    def ours(self) -> Path:
+    def write_inventory(self) -> Path:
         """Write the product's inventory. The format requires a master, but nothing connects to it."""
         defaults = {"user": login_name(), "key": str(self.key), "known_hosts": [str(self.folder / "known_hosts")]}
         hosts = {f"worker-{port}": {"address": "127.0.0.1", "port": port} for port in self._ports()}
@@ -100,14 +100,14 @@ class Hosts:
             ),
         )
 
-    def ansible(self) -> Path:
+    def write_ansible_inventory(self) -> Path:
         """Write Ansible's inventory and its configuration: pipelining, persistent connections, host keys checked."""
         self._write("ansible.cfg", _ANSIBLE_CFG.format(python=sys.executable, folder=self.folder))
         common = f"ansible_user={login_name()} ansible_ssh_private_key_file={self.key}"
         lines = (f"worker-{port} ansible_host=127.0.0.1 ansible_port={port} {common}" for port in self._ports())
         return self._write(f"ansible-{len(self.servers)}-{self.key.name}.ini", "\n".join(lines) + "\n")
 
-    def pyinfra(self) -> Path:
+    def write_pyinfra_inventory(self) -> Path:
         """Write pyinfra's inventory, a Python file."""
         data = {
             "ssh_hostname": "127.0.0.1",
@@ -138,7 +138,7 @@ def serving(directory: Path, count: int) -> Iterator[Hosts]:
         for number in range(count):
             server = Sshd.make(directory / f"host-{number}")
             stack.callback(server.stop)
-            (server.folder / "authorized_keys").write_text(public)
+            (server.directory / "authorized_keys").write_text(public)
             servers.append(server)
         (directory / "known_hosts").write_text("".join(server.known_hosts.read_text() for server in servers))
         yield Hosts(directory, servers)

@@ -26,7 +26,7 @@ _PR_SET_CHILD_SUBREAPER = 36
 
 
 @dataclass(frozen=True, slots=True)
-class Used:
+class ProcessTreeUsage:
     """The resources that a command used.
 
     ``wall_s`` runs until the command exits; ``cpu_s`` includes its daemons. ``peak_bytes`` is the peak memory of
@@ -39,7 +39,7 @@ class Used:
     peak_bytes: int
 
 
-def watch(output: Path, argv: list[str]) -> Used:
+def watch(output: Path, argv: list[str]) -> ProcessTreeUsage:
     """Run and measure a command, and write its output to a file. The calling process must have no other children."""
     ctypes.CDLL(None).prctl(_PR_SET_CHILD_SUBREAPER, 1)  # daemons become our children, not init's
     finished, peaks = threading.Event(), [0]
@@ -56,14 +56,14 @@ def watch(output: Path, argv: list[str]) -> Used:
             os.kill(pid, signal.SIGTERM)
             os.waitpid(pid, 0)
     usage = resource.getrusage(resource.RUSAGE_CHILDREN)
-    return Used(exit_code, wall_s, usage.ru_utime + usage.ru_stime, max(peaks))
+    return ProcessTreeUsage(exit_code, wall_s, usage.ru_utime + usage.ru_stime, max(peaks))
 
 
-def measured(output: Path, argv: list[str], environment: dict[str, str]) -> Used:
+def measure_command(output: Path, argv: list[str], environment: dict[str, str]) -> ProcessTreeUsage:
     """Run ``watch`` in a separate process. Raises CalledProcessError if the command fails."""
     watcher_argv = [sys.executable, "-m", "tools.bench.fleet_watch", str(output), *argv]
     result = subprocess.run(watcher_argv, env=os.environ | environment, stdout=subprocess.PIPE, check=True, text=True)
-    used = Used(**json.loads(result.stdout))
+    used = ProcessTreeUsage(**json.loads(result.stdout))
     if used.exit_code:
         raise subprocess.CalledProcessError(used.exit_code, argv, output.read_text(errors="replace")[-2000:])
     return used

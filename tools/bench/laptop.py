@@ -9,21 +9,21 @@ import asyncio
 import sys
 from pathlib import Path
 
-from orchestrator.adapters.inventory_file import load_inventory
-from orchestrator.adapters.snapshot_file import open_snapshot
+from orchestrator.adapters.config.inventory_file import load_inventory
 from orchestrator.adapters.source import FileSource
-from orchestrator.adapters.ssh.fleet import Fleet
+from orchestrator.adapters.ssh.pool import ConnectionPool
+from orchestrator.adapters.stores.snapshot_file import open_snapshot
 from orchestrator.adapters.templates import read_templates
-from orchestrator.core.model.outcome import Ended
+from orchestrator.core.model.outcome import ActionResult
 from orchestrator.ports import Remote
 
 RUN, ATTEMPT = "20260101t000000z-0000", "1-000000"
 
 
-async def bring(inventory_path: Path, snapshot: Path) -> None:
+async def read_and_push(inventory_path: Path, snapshot: Path) -> None:
     sha256 = open_snapshot(snapshot).facts.sha256
     inventory = load_inventory(inventory_path)
-    async with Fleet(inventory, read_templates(), None) as pool:
+    async with ConnectionPool(inventory, read_templates(), None) as pool:
         opened = await pool.open([host.name for host in inventory.hosts])
         assert not opened.failures, opened.failures
 
@@ -32,10 +32,10 @@ async def bring(inventory_path: Path, snapshot: Path) -> None:
             assert settled.ok, settled
             path = f"{inventory.host(name).paths.state}/{RUN}/snapshot.db"
             outcome = await remote.push(FileSource(snapshot), path, sha256, ATTEMPT)
-            assert outcome.ended is Ended.DONE, outcome
+            assert outcome.result is ActionResult.DONE, outcome
 
         await asyncio.gather(*(push(name, remote) for name, remote in opened.remotes.items()))
 
 
 if __name__ == "__main__":
-    asyncio.run(bring(Path(sys.argv[1]), Path(sys.argv[2])))
+    asyncio.run(read_and_push(Path(sys.argv[1]), Path(sys.argv[2])))

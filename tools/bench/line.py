@@ -22,20 +22,20 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
-from tools.bench.machine import describe_machine, load
-from tools.bench.slow_line import SlowLine, questions
+from tools.bench.machine import describe_machine, load_average
+from tools.bench.slow_link import SlowLink, count_sequential_requests
 from tools.bench.traced import AFTER, BEFORE, round_trips, seconds, spans
 from tools.demo.cluster import NAME, Cluster, hosts
-from tools.demo.host.init import adopt_orphans, end_descendants
-from tools.demo.hosts import Folders
-from tools.demo.story import Story
+from tools.demo.host.init import adopt_orphans, kill_descendants
+from tools.demo.hosts import DirectorySite
+from tools.demo.story import DemoScenario
 
-LINES = ((0, 0.0), (150, 0.0), (150, 0.02), (600, 0.0))
+LINKS = ((0, 0.0), (150, 0.0), (150, 0.02), (600, 0.0))
 """The simulated links: round-trip time in milliseconds, and the fraction of segments that are lost."""
 PORT = 2223
 KEYS = 2000
 ROUNDS = int(os.environ.get("ROUNDS", "3"))
-OUTAGE = ("stop", "down", "keep", "commit", "start", "api")
+OUTAGE_PHASES = ("stop", "down", "keep", "commit", "start", "api")
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,18 +53,20 @@ Results = Mapping[tuple[int, float], Round]
 """The median round of each entry of LINKS."""
 
 
-async def restore(scenario: Story, round_trip_ms: int, loss: float) -> Round:
+async def restore(scenario: DemoScenario, round_trip_ms: int, loss: float) -> Round:
     """Restore the cluster over a link with the given delay and loss."""
     cluster = scenario.cluster
     inventory = cluster.inventory.with_name(f"line-{round_trip_ms}.yml")
-    inventory.write_text(cluster.inventory.read_text().replace(f"port: {Folders.ssh_port}", f"port: {PORT}"))
+    inventory.write_text(cluster.inventory.read_text().replace(f"port: {DirectorySite.ssh_port}", f"port: {PORT}"))
     argv = [sys.executable, "-m", "tools.bench.traced", str(log_of(scenario)), "restore"]
     argv += ["-i", str(inventory), "--snapshot", str(scenario.snapshot)]
     argv += ["--confirm", NAME, "--override", "quorum-healthy", "--json"]
     sent: list[tuple[float, int]] = []
     async with contextlib.AsyncExitStack() as proxies:
         for host in cluster.site.hosts:
-            link = SlowLine(host.address, PORT, (host.address, Folders.ssh_port), round_trip_ms / 1000, loss, sent)
+            link = SlowLink(
+                host.address, PORT, (host.address, DirectorySite.ssh_port), round_trip_ms / 1000, loss, sent
+            )
             await proxies.enter_async_context(link.open())
         process = await asyncio.create_subprocess_exec(
             *argv, env=scenario.environment(), stdout=asyncio.subprocess.PIPE
@@ -74,30 +76,30 @@ async def restore(scenario: Story, round_trip_ms: int, loss: float) -> Round:
         raise SystemExit(f"the restore at {round_trip_ms} ms ended with {process.returncode}")
     result, log = json.loads(stdout), log_of(scenario)
     trips = round_trips(log, round_trip_ms / 1000) if round_trip_ms else Counter()
-    seen = {part: questions(sent, *span, round_trip_ms / 1000) for part, span in spans(log).items()}
+    seen = {part: count_sequential_requests(sent, *span, round_trip_ms / 1000) for part, span in spans(log).items()}
     return Round(result["outage_s"], result["total_s"], seconds(log), trips, seen)
 
 
-def log_of(scenario: Story) -> Path:
+def log_of(scenario: DemoScenario) -> Path:
     return scenario.cluster.laptop / "calls.jsonl"
 
 
 async def measure(directory: Path) -> None:
-    cluster = Cluster(Folders(directory, hosts(Folders.subnet)))
-    scenario, load_before = Story(cluster, KEYS), load()
+    cluster = Cluster(DirectorySite(directory, hosts(DirectorySite.subnet)))
+    scenario, load_before = DemoScenario(cluster, KEYS), load_average()
     try:
         await scenario.bring_up()
         known_hosts = cluster.ssh / "known_hosts"
         known_hosts.write_text(
-            known_hosts.read_text() + known_hosts.read_text().replace(f"]:{Folders.ssh_port}", f"]:{PORT}")
+            known_hosts.read_text() + known_hosts.read_text().replace(f"]:{DirectorySite.ssh_port}", f"]:{PORT}")
         )
         await scenario.write_and_back_up()
-        rounds = [{link: await restore(scenario, *link) for link in LINES} for _ in range(ROUNDS)]
+        rounds = [{link: await restore(scenario, *link) for link in LINKS} for _ in range(ROUNDS)]
     finally:
         await cluster.switch_off()
     results = {
         link: sorted((by_link[link] for by_link in rounds), key=lambda by_link: by_link.outage_s)[ROUNDS // 2]
-        for link in LINES
+        for link in LINKS
     }
     print(f"\n{describe_machine(load_before)}", times_table(results), parts_table(results), ratios(results), sep="\n\n")
 
@@ -112,7 +114,7 @@ def times_table(results: Results) -> str:
 
 def parts_table(results: Results) -> str:
     """Return the round trips and the seconds of each part of the run, then the sums of the round trips."""
-    trips, seen = results[LINES[-1]].trips, results[LINES[-1]].seen
+    trips, seen = results[LINKS[-1]].trips, results[LINKS[-1]].seen
     links = " | ".join(f"{ms} ms{', lossy' if loss else ''}" for ms, loss in results)
     rows = [f"| part | round trips | by the proxies | {links} |", "| --- |" + " --: |" * (2 + len(results))]
     for part in reversed(trips):
@@ -122,14 +124,16 @@ def parts_table(results: Results) -> str:
 
 
 def _sums(trips: Mapping[str, int]) -> str:
-    in_outage = sum(trips[phase] for phase in OUTAGE) - 1  # the stop phase starts with the hold, before the outage
+    in_outage = (
+        sum(trips[phase] for phase in OUTAGE_PHASES) - 1
+    )  # the stop phase starts with the hold, before the outage
     in_run = sum(number for part, number in trips.items() if part not in (BEFORE, AFTER))
     return f"{in_outage} in the outage, {in_run} in the whole run"
 
 
 def ratios(results: Results) -> str:
     """Return the ratios between the outages, one per line."""
-    direct_s, slow_s, lossy_s, slowest_s = (results[link].outage_s for link in LINES)
+    direct_s, slow_s, lossy_s, slowest_s = (results[link].outage_s for link in LINKS)
     return (
         f"ratio outage-at-150ms-vs-direct: {slow_s / direct_s:.2f}\n"
         f"ratio outage-at-600ms-vs-direct: {slowest_s / direct_s:.2f}\n"
@@ -143,7 +147,7 @@ def main() -> int:
         with tempfile.TemporaryDirectory(prefix="orchestrator-line-") as directory:
             asyncio.run(measure(Path(directory)))
     finally:
-        end_descendants()
+        kill_descendants()
     return 0
 
 

@@ -6,11 +6,11 @@ import os
 import platform
 from pathlib import Path
 
-INSTALLED = {name: value for name, value in os.environ.items() if name != "PYTHONDONTWRITEBYTECODE"}
+BYTECODE_ENVIRONMENT = {name: value for name, value in os.environ.items() if name != "PYTHONDONTWRITEBYTECODE"}
 """An environment that allows cached bytecode, as after an installation. Otherwise every start compiles all modules."""
 
 
-def load() -> str:
+def load_average() -> str:
     return f"{os.getloadavg()[0]:.1f}"
 
 
@@ -20,5 +20,5 @@ def describe_machine(load_before: str) -> str:
     gib = int(memory.split()[1]) / 2**20
     return (
         f"machine: {os.cpu_count()} CPUs ({platform.machine()}), {gib:.0f} GiB, Linux {platform.release()}; "
-        f"load average {load_before} before, {load()} after"
+        f"load average {load_before} before, {load_average()} after"
     )

@@ -20,7 +20,7 @@ import yaml
 from tests.integration.ssh.sshd import Sshd, login_name
 from tests.support.snapshots import make_snapshot
 from tools.bench.cluster import KEYS, SNAPSHOTS, VALUE_BYTES
-from tools.bench.machine import describe_machine, load
+from tools.bench.machine import describe_machine, load_average
 
 HOSTS = ("master-1", "master-2", "master-3")
 SMALL_VALUE_BYTES, LARGE_VALUE_BYTES = 130, 39_000  # 20 MB, 4 GB
@@ -97,7 +97,7 @@ def spread(peaks: list[Peak]) -> float:
 
 def main() -> int:
     print("| snapshot | keys | anonymous memory, peak | took |\n| --: | --: | --: | --: |", flush=True)
-    peaks, load_before = [], load()
+    peaks, load_before = [], load_average()
     for value_bytes in (SMALL_VALUE_BYTES, VALUE_BYTES, LARGE_VALUE_BYTES):
         snapshot = make_snapshot(SNAPSHOTS, keys=KEYS, value_bytes=value_bytes)
         with three_hosts() as inventory:

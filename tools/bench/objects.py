@@ -20,15 +20,15 @@ from tests.e2e.real.build import Versions, build_kubernetes
 from tests.e2e.real.loopback import NAME, ControlPlane
 from tests.support.snapshots import make_snapshot
 from tools.bench.cluster import SNAPSHOTS
-from tools.bench.machine import INSTALLED, describe_machine, load
+from tools.bench.machine import BYTECODE_ENVIRONMENT, describe_machine, load_average
 
 OBJECTS, BALLAST_MB, DIFFERING = 5000, 190, 450_000
 OURS = (sys.executable, "-m", "orchestrator")
 
 
-def seconds(*argv: str | Path, path: str = "") -> tuple[float, float]:
+def time_command(*argv: str | Path, path: str = "") -> tuple[float, float]:
     """Return the wall clock and CPU time of a command."""
-    environment = INSTALLED | {"PATH": f"{path}:{os.environ['PATH']}"} if path else INSTALLED
+    environment = BYTECODE_ENVIRONMENT | {"PATH": f"{path}:{os.environ['PATH']}"} if path else BYTECODE_ENVIRONMENT
     before, started = os.times(), time.monotonic()
     subprocess.run(argv, check=True, stdout=subprocess.DEVNULL, env=environment)
     after = os.times()
@@ -36,7 +36,7 @@ def seconds(*argv: str | Path, path: str = "") -> tuple[float, float]:
     return time.monotonic() - started, cpu_s
 
 
-def manifests(path: Path, namespace: str, texts: Iterable[str]) -> Path:
+def write_manifests(path: Path, namespace: str, texts: Iterable[str]) -> Path:
     """Write a namespace with one ConfigMap for each text."""
     items: list[object] = [{"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": namespace}}]
     for number, text in enumerate(texts):
@@ -46,35 +46,35 @@ def manifests(path: Path, namespace: str, texts: Iterable[str]) -> Path:
     return path
 
 
-def recovery(directory: Path) -> None:
+def bench_recover(directory: Path) -> None:
     binaries = build_kubernetes(Versions())
     with ControlPlane(directory, binaries) as plane:
         kubectl = (binaries["kubectl"], f"--kubeconfig={plane.kubeconfig}", "create", "--filename")
         ballast = (base64.b64encode(os.urandom(750_000)).decode() for _ in range(BALLAST_MB))
-        seconds(*kubectl, manifests(directory / "ballast.json", "ballast", ballast))
-        kubectl_s, _ = seconds(*kubectl, manifests(directory / "shop.json", "shop", ["x" * 1000] * OBJECTS))
+        time_command(*kubectl, write_manifests(directory / "ballast.json", "ballast", ballast))
+        kubectl_s, _ = time_command(*kubectl, write_manifests(directory / "shop.json", "shop", ["x" * 1000] * OBJECTS))
         snapshot = plane.snapshot(directory / "snapshot.db")
         plane.kubectl("delete", "namespace", "shop", "--timeout=300s")
         options = ("--kubeconfig", plane.kubeconfig, "--snapshot", snapshot, "-n", "shop", "--confirm", NAME)
-        recover_s, _ = seconds(*OURS, "recover", *options, path=str(binaries["kubectl"].parent))
+        recover_s, _ = time_command(*OURS, "recover", *options, path=str(binaries["kubectl"].parent))
         recovered = plane.kubectl("get", "configmaps", "--namespace=shop", "--output=name").count("/object-")
     print(f"{recovered:,} objects out of {snapshot.stat().st_size / 1e6:.0f} MB: ", end="")
     print(f"recover {recover_s:.1f} s, kubectl create {kubectl_s:.1f} s, ratio {recover_s / kubectl_s:.2f}")
 
 
-def difference() -> None:
+def bench_diff() -> None:
     large, small = (make_snapshot(SNAPSHOTS, keys=keys, value_bytes=200) for keys in (DIFFERING, 100))
-    _, inspect_s = seconds(*OURS, "snapshot", "inspect", large, "--quiet")
-    _, diff_s = seconds(*OURS, "snapshot", "diff", large, small, "--quiet")
+    _, inspect_s = time_command(*OURS, "snapshot", "inspect", large, "--quiet")
+    _, diff_s = time_command(*OURS, "snapshot", "diff", large, small, "--quiet")
     print(f"{DIFFERING:,} differing objects: ", end="")
     print(f"diff {diff_s:.1f} s of CPU, inspect {inspect_s:.1f} s, ratio {diff_s / inspect_s:.2f}")
 
 
 def main() -> int:
-    print(describe_machine(load()))
+    print(describe_machine(load_average()))
     with tempfile.TemporaryDirectory() as directory:
-        recovery(Path(directory))
-    difference()
+        bench_recover(Path(directory))
+    bench_diff()
     return 0
 
 

@@ -21,7 +21,7 @@ POLL_S = 0.2
 
 
 @dataclass(frozen=True, slots=True)
-class Seen:
+class ObservedTimes:
     """The times that the observer recorded.
 
     ``stopped_s``: the agent of the first master left the active state; ``quiet_s``: the last runtime was down;
@@ -45,14 +45,14 @@ class Observer:
     _went_down: set[str] = field(default_factory=set)
     _restored_s: dict[str, float] = field(default_factory=dict)
 
-    def seen(self) -> Seen:
+    def observed_times(self) -> ObservedTimes:
         """Return the recorded times. Raises LabError unless every member went down and returned with the right data."""
         for master in MASTERS:
             if master.name not in self._restored_s:
                 raise LabError(f"{master.name} was not seen going down and coming back restored")
         agents = [self._unit_times(master.name, "kublr.service") for master in MASTERS]
         runtimes = [self._unit_times(master.name, "docker.service") for master in MASTERS]
-        return Seen(
+        return ObservedTimes(
             stopped_s=min(times["ActiveExitTimestampMonotonic"] for times in agents),
             quiet_s=max(times["InactiveEnterTimestampMonotonic"] for times in runtimes),
             started_s=max(times["ActiveEnterTimestampMonotonic"] for times in agents),

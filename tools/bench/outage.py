@@ -20,13 +20,13 @@ from tests.e2e.lab.commands import LabError
 from tests.e2e.lab.lab import Lab
 from tools.bench import ansible_setup
 from tools.bench.cluster import KEYS, Cluster, seed_cluster
-from tools.bench.contenders import Contender, aided, ansible, manual, scripted_steps, stop_start
-from tools.bench.machine import describe_machine, load
+from tools.bench.machine import describe_machine, load_average
 from tools.bench.observer import observing
-from tools.bench.outage_figures import AIDED, ANSIBLE, MANUAL, SCRIPTED, STOP_START, Round, ratios, table
-from tools.bench.turns import play_by_turns
+from tools.bench.outage_results import AIDED, ANSIBLE, MANUAL, SCRIPTED, STOP_START, Round, ratios, table
+from tools.bench.outage_variants import Variant, aided, ansible, manual, scripted_steps, stop_start
+from tools.bench.turns import run_in_turns
 
-CONTENDERS: dict[str, Contender] = {
+VARIANTS: dict[str, Variant] = {
     AIDED: aided,
     SCRIPTED: scripted_steps,
     ANSIBLE: ansible,
@@ -35,13 +35,13 @@ CONTENDERS: dict[str, Contender] = {
 }
 
 
-def play(cluster: Cluster, name: str) -> Round:
+def run_round(cluster: Cluster, name: str) -> Round:
     """Reset the cluster and run one variant. Raises LabError if it fails or the observer does not see it succeed."""
     cluster.reset()
-    expected = cluster.expecting_present_data() if name == STOP_START else cluster
+    expected = cluster.expecting_current_data() if name == STOP_START else cluster
     with observing(expected) as observer:
-        reported = CONTENDERS[name](cluster)
-    observed = observer.seen()
+        reported = VARIANTS[name](cluster)
+    observed = observer.observed_times()
     # Ansible reports no times: its outage ends with its playbook.
     outage_s = reported.ended_s - observed.stopped_s if reported.outage_s is None else reported.outage_s
     return Round(name, outage_s - reported.dwell_s, reported.dwell_s, observed)
@@ -54,8 +54,8 @@ def main() -> int:
         lab.up()
         ansible_setup.install(lab)
         cluster = seed_cluster(lab)
-        load_before = load()
-        results = play_by_turns(CONTENDERS, partial(play, cluster), int(os.environ.get("ROUNDS", "3")))
+        load_before = load_average()
+        results = run_in_turns(VARIANTS, partial(run_round, cluster), int(os.environ.get("ROUNDS", "3")))
     except LabError as error:
         print(f"error: {error}\nnext: make lab-down, then make bench-outage", file=sys.stderr)
         return 1

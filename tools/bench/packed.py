@@ -25,15 +25,15 @@ from tests.integration.templates.salvage import MEMBER, salvage
 from tests.support import snapshots
 from tests.support.snapshots import Tools, make_snapshot
 from tools.bench.cluster import KEYS, SNAPSHOTS, VALUE_BYTES
-from tools.bench.machine import describe_machine, load
+from tools.bench.machine import describe_machine, load_average
 
 ROUNDS = int(os.environ.get("ROUNDS", "5"))
-PACKERS = {"gzip": ("gzip", "-1", "-c"), "zstd": ("zstd", "-q", "-c")}
+COMPRESSORS = {"gzip": ("gzip", "-1", "-c"), "zstd": ("zstd", "-q", "-c")}
 SAVE, SALVAGE = "etcdctl snapshot save", "salvage"
 
 
 def main() -> int:
-    snapshot, before = make_snapshot(SNAPSHOTS, keys=KEYS, value_bytes=VALUE_BYTES), load()
+    snapshot, before = make_snapshot(SNAPSHOTS, keys=KEYS, value_bytes=VALUE_BYTES), load_average()
     with tempfile.TemporaryDirectory(dir=SNAPSHOTS) as directory:
         times = _time_decompression(snapshot, Path(directory)) | _time_salvage(snapshot, Path(directory))
     print(describe_machine(before))
@@ -42,7 +42,7 @@ def main() -> int:
     for name, took_s in times.items():
         print(f"| {name} | {took_s:.1f} s |")
     print()
-    for ours, baseline in (*((f"orchestrator, {name}", f"{name} -d") for name in PACKERS), (SALVAGE, SAVE)):
+    for ours, baseline in (*((f"orchestrator, {name}", f"{name} -d") for name in COMPRESSORS), (SALVAGE, SAVE)):
         print(f"ratio {ours} / {baseline}: {times[ours] / times[baseline]:.2f}")
     return 0
 
@@ -50,7 +50,7 @@ def main() -> int:
 def _time_decompression(snapshot: Path, directory: Path) -> dict[str, float]:
     variants: dict[str, Callable[[], object]] = {}
     part = directory / "part"
-    for name, argv in PACKERS.items():
+    for name, argv in COMPRESSORS.items():
         compressed = directory / f"packed.{name}"
         _run([*argv, str(snapshot)], compressed)
         variants[f"{name} -d"] = partial(_run, [name, "-dc", str(compressed)], part)

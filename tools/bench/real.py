@@ -31,35 +31,46 @@ from pathlib import Path
 from orchestrator.core.hosts.network import SSH_PORT
 from tests.e2e.lab.commands import LabError, run
 from tests.e2e.lab.laptop import Laptop
-from tests.e2e.real.cluster import Real
+from tests.e2e.real.cluster import RealCluster
 from tests.e2e.real.contents import BALLAST
 from tests.e2e.real.hosts import Hosts
 from tests.e2e.real.images import LAB_FILES
-from tests.e2e.real.onlookers import probe
+from tests.e2e.real.observers import probe
 from tests.e2e.real.scene import Scene
 from tools.bench import ansible_setup
-from tools.bench.machine import describe_machine, load
-from tools.bench.real_contenders import (
+from tools.bench.machine import describe_machine, load_average
+from tools.bench.real_results import (
+    ANSIBLE,
+    BY_SHORT_NAME,
+    FROZEN,
+    FROZEN_EARLY,
+    HOST_BY_HOST,
+    OURS,
+    SCRIPTED,
+    Round,
+    ratios,
+    table,
+)
+from tools.bench.real_variants import (
     Bench,
-    Contender,
+    Variant,
     ansible,
-    force_and_one_host_after_the_other,
-    product,
+    force_host_by_host,
     product_with_frozen_master,
+    run_product,
     scripted_steps,
 )
-from tools.bench.real_figures import ANSIBLE, FROZEN, FROZEN_EARLY, OURS, PEER, SCRIPTED, SHORT, Round, ratios, table
-from tools.bench.slow_line import SlowLine, in_background
-from tools.bench.turns import play_by_turns
+from tools.bench.slow_link import SlowLink, in_background
+from tools.bench.turns import run_in_turns
 
 NAMESPACE = "bench"
 OBJECT_BYTES = 500_000
 PROXY_PORT = 2224
-CONTENDERS: dict[str, Contender] = {
-    OURS: product,
+VARIANTS: dict[str, Variant] = {
+    OURS: run_product,
     SCRIPTED: scripted_steps,
     ANSIBLE: ansible,
-    PEER: force_and_one_host_after_the_other,
+    HOST_BY_HOST: force_host_by_host,
     FROZEN: partial(product_with_frozen_master, " start: "),
     FROZEN_EARLY: partial(product_with_frozen_master, " stop.pods "),
 }
@@ -67,7 +78,7 @@ LAYOUTS = {"kubeadm": "scripted ansible host-by-host", "hybrid": "scripted ansib
 """The default baselines for each layout; AGAINST overrides them."""
 
 
-def seed(real: Real, size_mb: int) -> None:
+def seed(real: RealCluster, size_mb: int) -> None:
     """Create ConfigMaps with a total size of ``size_mb``, skipping existing ones. Each can hold at most 1 MiB."""
     existing = _ballast(real)
     real.wait(lambda: _apply(real, {"kind": "Namespace", "metadata": {"name": NAMESPACE}}), "namespace")
@@ -79,13 +90,13 @@ def seed(real: Real, size_mb: int) -> None:
             real.wait(partial(_apply, real, {"kind": "ConfigMap", "metadata": metadata, "data": data}), name)
 
 
-def _ballast(real: Real) -> set[str]:
+def _ballast(real: RealCluster) -> set[str]:
     """Return the names of the seeded ConfigMaps. Table output keeps the API server from sending their data."""
     table = real.kubectl("get", "configmaps", "--namespace", NAMESPACE, f"--selector={BALLAST}", "--no-headers")
     return {line.split()[0] for line in table.splitlines()}
 
 
-def _apply(real: Real, document: Mapping[str, object]) -> bool:
+def _apply(real: RealCluster, document: Mapping[str, object]) -> bool:
     """Apply an object. This is idempotent, so the caller can retry if etcd times out on a busy machine."""
     return bool(
         real.kubectl(
@@ -94,17 +105,19 @@ def _apply(real: Real, document: Mapping[str, object]) -> bool:
     )
 
 
-def play(bench: Bench, name: str) -> Round:
+def run_round(bench: Bench, name: str) -> Round:
     """Run one variant. Raises LabError if it fails or if the cluster does not match the backup afterwards."""
     scene, real = bench.scene, bench.scene.real
     if scene.texts() != scene.later:
-        scene.move_on()
+        scene.change_after_backup()
     ballast = _ballast(real)
     with probe(real, f"bench-{name.split(',')[0].replace(' ', '-')}") as probed:
-        reported = CONTENDERS[name](bench)
+        reported = VARIANTS[name](bench)
         real.wait_healthy()
     if differences := [
-        f"{host.name}: {difference}" for host in real.hosts.servers for difference in scene.differs(host.name)
+        f"{host.name}: {difference}"
+        for host in real.hosts.servers
+        for difference in scene.differences_from_backup(host.name)
     ]:
         raise LabError(f"{name} did not bring the backup back:\n" + "\n".join(differences[:10]))
     if lost := ballast - _ballast(real):
@@ -114,7 +127,7 @@ def play(bench: Bench, name: str) -> Round:
 
 
 @contextmanager
-def _slow_link(real: Real, directory: Path, delay_ms: int, loss_percent: int) -> Iterator[str]:
+def _slow_link(real: RealCluster, directory: Path, delay_ms: int, loss_percent: int) -> Iterator[str]:
     """Yield an ssh_config that reaches every host through a proxy with the given delay and loss."""
     if not delay_ms:
         yield "none"
@@ -123,13 +136,13 @@ def _slow_link(real: Real, directory: Path, delay_ms: int, loss_percent: int) ->
     entry = "Host {0}\n  HostKeyAlias {0}\n  HostName {1}\n  Port {2}\n"
     (directory / "ssh_config").write_text("".join(entry.format(*pair, PROXY_PORT) for pair in proxies.items()))
     slow = (delay_ms / 1000, loss_percent / 100)
-    with in_background(SlowLine(proxy, PROXY_PORT, (host, SSH_PORT), *slow) for host, proxy in proxies.items()):
+    with in_background(SlowLink(proxy, PROXY_PORT, (host, SSH_PORT), *slow) for host, proxy in proxies.items()):
         yield str(directory / "ssh_config")
 
 
-def _cluster() -> Real:
+def _cluster() -> RealCluster:
     """Return the cluster that the environment selects. Raises LabError if its layout has no baselines."""
-    real = Real.from_environment()
+    real = RealCluster.from_environment()
     if real.layout.name not in LAYOUTS:
         raise LabError(f"no benchmark for the layout {real.layout.name} (supported: {', '.join(LAYOUTS)})")
     hosts = Hosts.stacked(int(os.environ.get("MASTERS") or 3))
@@ -144,16 +157,16 @@ def main() -> int:
         was_up = real.is_up()
         real.up()
         seed(real, size_mb)
-        baselines = [SHORT[name] for name in (os.environ.get("AGAINST") or LAYOUTS[real.layout.name]).split()]
+        baselines = [BY_SHORT_NAME[name] for name in (os.environ.get("AGAINST") or LAYOUTS[real.layout.name]).split()]
         if ANSIBLE in baselines:
             run(["sh", str(LAB_FILES / "image.sh")])  # one of its images has Ansible's Python
             ansible_setup.install(real.machines, real.hosts.masters)
         with tempfile.TemporaryDirectory() as directory:
             scene = Scene(real)
             scene.prepare(Laptop(Path(directory, "home"), None), Path(directory))
-            load_before = load()
+            load_before = load_average()
             with _slow_link(real, Path(directory), delay_ms, loss) as ssh_config:
-                results = play_by_turns((OURS, *baselines), partial(play, Bench(scene, ssh_config)), rounds)
+                results = run_in_turns((OURS, *baselines), partial(run_round, Bench(scene, ssh_config)), rounds)
             size = scene.backup.stat().st_size
     except LabError as error:
         print(f"error: {error}\nnext: make real-down, then make bench-real", file=sys.stderr)

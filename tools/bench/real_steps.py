@@ -74,17 +74,17 @@ def steps(scene: Scene) -> Steps:
         end_clients=_STOP_CLIENTS,
         stop=_STOP_UNIT if is_unit else _STOP_POD,
         swap=_SWAP,
-        start={host.name: f"{start}\n{peer_answers(scene, host.name)}" for host in masters},
+        start={host.name: f"{start}\n{wait_for_peer_script(scene, host.name)}" for host in masters},
         clients_back=_START_CLIENTS,
     )
 
 
 def _restore_beside(scene: Scene, host: str) -> str:
-    arguments = restore_words(scene, host, SNAPSHOT, _NEW, "--bump-revision", str(BUMP), "--mark-compacted")
+    arguments = restore_arguments(scene, host, SNAPSHOT, _NEW, "--bump-revision", str(BUMP), "--mark-compacted")
     return f"rm -rf {_NEW} && {TOOL} {' '.join(arguments)}"
 
 
-def restore_words(scene: Scene, host: str, snapshot: str, directory: str, *options: str) -> list[str]:
+def restore_arguments(scene: Scene, host: str, snapshot: str, directory: str, *options: str) -> list[str]:
     """Return the etcdutl arguments that restore one member. The token differs from the old cluster's, as it should."""
     members = {member["peerURLs"][0]: member["name"] for member in scene.real.etcdctl("member", "list")["members"]}
     peer_url = f"https://{scene.real.machines.addresses[host]}:2380"
@@ -96,7 +96,7 @@ def restore_words(scene: Scene, host: str, snapshot: str, directory: str, *optio
     ]
 
 
-def peer_answers(scene: Scene, host: str) -> str:
+def wait_for_peer_script(scene: Scene, host: str) -> str:
     """Return a script that waits until the member's peer port responds.
 
     The port listens early, but responds only when the member can report its hash to the next member's corruption check.

@@ -22,7 +22,7 @@ from pathlib import Path
 
 from tests.support.snapshots import ETCDUTL, make_snapshot
 from tools.bench.cluster import KEYS, SNAPSHOTS, VALUE_BYTES
-from tools.bench.machine import INSTALLED, describe_machine, load
+from tools.bench.machine import BYTECODE_ENVIRONMENT, describe_machine, load_average
 from tools.bench.memory import SAMPLE_S, SMALL_VALUE_BYTES, anonymous_bytes
 
 ROUNDS = int(os.environ.get("ROUNDS", "5"))
@@ -42,7 +42,7 @@ print(found.facts, read_details(found.database, found.keys))
 
 
 @dataclass(frozen=True, slots=True)
-class Took:
+class ProcessUsage:
     """The resources of one process. ``anonymous_bytes`` is the peak in /proc/PID/status."""
 
     wall_s: float
@@ -50,7 +50,7 @@ class Took:
     anonymous_bytes: int
 
 
-def ours(*arguments: str) -> Callable[[Path], list[str]]:
+def snapshot_command(*arguments: str) -> Callable[[Path], list[str]]:
     return lambda path: [
         sys.executable,
         "-m",
@@ -63,15 +63,15 @@ def ours(*arguments: str) -> Callable[[Path], list[str]]:
     ]
 
 
-CONTENDERS: dict[str, Callable[[Path], list[str]]] = {
+VARIANTS: dict[str, Callable[[Path], list[str]]] = {
     "etcdutl snapshot status": lambda path: [str(ETCDUTL), "snapshot", "status", str(path), "--write-out=json"],
     "sha256sum": lambda path: ["sha256sum", str(path)],
     "figures without sha256": lambda path: [sys.executable, "-c", _FIGURES, str(path), "unhashed"],
     "figures": lambda path: [sys.executable, "-c", _FIGURES, str(path)],
-    "snapshot inspect": ours("inspect", "--json"),
-    "snapshot verify": ours("verify", "--json"),
-    "snapshot ls": ours("ls", "--json"),
-    "snapshot get": ours("get", "configmaps/object-0000001", "-n", "namespace-1", "-o", "raw"),
+    "snapshot inspect": snapshot_command("inspect", "--json"),
+    "snapshot verify": snapshot_command("verify", "--json"),
+    "snapshot ls": snapshot_command("ls", "--json"),
+    "snapshot get": snapshot_command("get", "configmaps/object-0000001", "-n", "namespace-1", "-o", "raw"),
 }
 STATUS, SHA256SUM = "etcdutl snapshot status", "sha256sum"
 RATIOS = (
@@ -82,10 +82,10 @@ RATIOS = (
 )
 
 
-def took(argv: list[str]) -> Took:
+def measure_command(argv: list[str]) -> ProcessUsage:
     """Run a command and measure it. Raises CalledProcessError if it fails."""
     started, peaks = time.monotonic(), [0]
-    process = subprocess.Popen(argv, stdout=subprocess.DEVNULL, env=INSTALLED)
+    process = subprocess.Popen(argv, stdout=subprocess.DEVNULL, env=BYTECODE_ENVIRONMENT)
     ended = threading.Event()
 
     def watch() -> None:
@@ -101,28 +101,28 @@ def took(argv: list[str]) -> Took:
     watcher.join()
     if process.returncode:
         raise subprocess.CalledProcessError(process.returncode, argv)
-    return Took(wall_s, usage.ru_utime + usage.ru_stime, max(peaks))
+    return ProcessUsage(wall_s, usage.ru_utime + usage.ru_stime, max(peaks))
 
 
-def median(runs: list[Took]) -> Took:
-    return Took(
+def median(runs: list[ProcessUsage]) -> ProcessUsage:
+    return ProcessUsage(
         statistics.median(run.wall_s for run in runs),
         statistics.median(run.cpu_s for run in runs),
         max(run.anonymous_bytes for run in runs),
     )
 
 
-def by_turns(path: Path) -> dict[str, Took]:
+def measure_variants(path: Path) -> dict[str, ProcessUsage]:
     """Return the median of each variant. The file is read once beforehand to fill the page cache."""
-    took(CONTENDERS[SHA256SUM](path))
-    runs: dict[str, list[Took]] = {name: [] for name in CONTENDERS}
+    measure_command(VARIANTS[SHA256SUM](path))
+    runs: dict[str, list[ProcessUsage]] = {name: [] for name in VARIANTS}
     for _ in range(ROUNDS):
-        for name, make_argv in CONTENDERS.items():
-            runs[name].append(took(make_argv(path)))
+        for name, make_argv in VARIANTS.items():
+            runs[name].append(measure_command(make_argv(path)))
     return {name: median(samples) for name, samples in runs.items()}
 
 
-def table(path: Path, keys: int, medians: dict[str, Took]) -> str:
+def table(path: Path, keys: int, medians: dict[str, ProcessUsage]) -> str:
     """Return the table and the ratios for one file."""
     lines = [f"{path.stat().st_size / 1e6:,.0f} MB, {keys:,} keys:", ""]
     lines += ["| command | CPU | wall | memory, peak |", "| --- | --: | --: | --: |"]
@@ -135,10 +135,10 @@ def table(path: Path, keys: int, medians: dict[str, Took]) -> str:
 
 
 def main() -> int:
-    load_before = load()
+    load_before = load_average()
     for keys, value_bytes in FILES:
         path = make_snapshot(SNAPSHOTS, keys=keys, value_bytes=value_bytes)
-        print(f"{table(path, keys, by_turns(path))}\n", flush=True)
+        print(f"{table(path, keys, measure_variants(path))}\n", flush=True)
     print(f"{describe_machine(load_before)}\nmedians of {ROUNDS} rounds")
     return 0
 

@@ -23,7 +23,7 @@ from statistics import median
 
 from tests.support import snapshots
 from tests.support.snapshots import Member, Tools
-from tools.bench.machine import describe_machine, load
+from tools.bench.machine import describe_machine, load_average
 
 ROUNDS = int(os.environ.get("ROUNDS", "5"))
 VERSIONS = ("3.5.16", "3.6.16")
@@ -34,7 +34,7 @@ Processes = Sequence[subprocess.Popen[bytes]]
 """The members of one cluster, the leader last."""
 
 
-def end(processes: Processes, signal_number: signal.Signals = signal.SIGTERM) -> None:
+def stop_processes(processes: Processes, signal_number: signal.Signals = signal.SIGTERM) -> None:
     for process in processes:
         process.send_signal(signal_number)
     for process in processes:
@@ -42,23 +42,23 @@ def end(processes: Processes, signal_number: signal.Signals = signal.SIGTERM) ->
 
 
 def leader_last(processes: Processes) -> None:
-    end(processes[:-1])
-    end(processes[-1:])
+    stop_processes(processes[:-1])
+    stop_processes(processes[-1:])
 
 
 def lose_quorum(processes: Processes) -> None:
-    end(processes[1:], signal.SIGKILL)
+    stop_processes(processes[1:], signal.SIGKILL)
     time.sleep(3)  # until the survivor has noticed
 
 
-Way = Callable[[Processes], None]
+StopMethod = Callable[[Processes], None]
 LEADER_LAST, AT_ONCE = "SIGTERM, the leader last", "SIGTERM to all at once"
-WAYS: dict[str, tuple[Way | None, Way]] = {
+METHODS: dict[str, tuple[StopMethod | None, StopMethod]] = {
     LEADER_LAST: (None, leader_last),
-    AT_ONCE: (None, end),
-    "SIGKILL to all at once": (None, lambda processes: end(processes, signal.SIGKILL)),
-    "no quorum: SIGTERM": (lose_quorum, end),
-    "no quorum: SIGKILL": (lose_quorum, lambda processes: end(processes, signal.SIGKILL)),
+    AT_ONCE: (None, stop_processes),
+    "SIGKILL to all at once": (None, lambda processes: stop_processes(processes, signal.SIGKILL)),
+    "no quorum: SIGTERM": (lose_quorum, stop_processes),
+    "no quorum: SIGKILL": (lose_quorum, lambda processes: stop_processes(processes, signal.SIGKILL)),
 }
 """For each method: the preparation before the clock starts, and the function that stops the members."""
 
@@ -70,7 +70,7 @@ def serving(cluster: tuple[Member, ...], directory: Path, tools: Tools) -> Itera
             member: snapshots.start(member, directory / member.name, *DEFAULTS, cluster=cluster, tools=tools)
             for member in cluster
         }
-        stack.callback(end, list(started.values()), signal.SIGKILL)
+        stack.callback(stop_processes, list(started.values()), signal.SIGKILL)
         for member in cluster:
             snapshots.call(member, "kv/range", {"key": snapshots.base64_of(KEY.encode())})  # waits for a leader
         yield [started[member] for member in sorted(cluster, key=_is_leader)]
@@ -81,7 +81,7 @@ def _is_leader(member: Member) -> bool:
     return bool(status["leader"] == status["header"]["member_id"])
 
 
-def took_s(tools: Tools, prepare: Way | None, method: Way) -> float:
+def time_stop(tools: Tools, prepare: StopMethod | None, method: StopMethod) -> float:
     """Time one round. Raises AssertionError if the written key is missing after the restart."""
     cluster = snapshots.members("a", "b", "c")
     with tempfile.TemporaryDirectory() as directory:
@@ -100,11 +100,11 @@ def took_s(tools: Tools, prepare: Way | None, method: Way) -> float:
 
 def main() -> int:
     rows, ratios = ["| etcd | how | median | longest |", "| --- | --- | --: | --: |"], []
-    load_before = load()
+    load_before = load_average()
     for version in VERSIONS:
         tools = snapshots.tools_of(version)
-        rounds = [{name: took_s(tools, *method) for name, method in WAYS.items()} for _ in range(ROUNDS)]
-        times = {name: [round_times[name] for round_times in rounds] for name in WAYS}
+        rounds = [{name: time_stop(tools, *method) for name, method in METHODS.items()} for _ in range(ROUNDS)]
+        times = {name: [round_times[name] for round_times in rounds] for name in METHODS}
         rows += [
             f"| {version} | {name} | {median(samples):.2f} | {max(samples):.2f} |" for name, samples in times.items()
         ]

@@ -25,7 +25,7 @@ from orchestrator.core.model.plan import Phase
 from orchestrator.engine.coordinator import Coordinator
 
 BEFORE, RUN, AFTER = "look and plan", "settle, and copy the plan", "report"
-STARTING = 2
+SHELL_START_ROUND_TRIPS = 2
 """Round trips to start a shell on a host."""
 
 
@@ -58,7 +58,7 @@ def round_trips(log: Path, round_trip_s: float) -> Counter[str]:
         was_streaming = any(
             stream.is_stream and stream.began_s <= last.ended_s and now_s <= stream.ended_s for stream in calls
         )
-        counts[last.part] += 1 + round(last.waited_s / round_trip_s) + (0 if last.is_ready else STARTING)
+        counts[last.part] += 1 + round(last.waited_s / round_trip_s) + (0 if last.is_ready else SHELL_START_ROUND_TRIPS)
         counts[last.part] += int((now_s - last.ended_s) / round_trip_s) if was_streaming else 0
         now_s = last.began_s
     return counts
@@ -92,7 +92,7 @@ class Trace:
         self.call: ContextVar[Call] = ContextVar("call")
 
     @contextlib.contextmanager
-    def called(self, **fields: Any) -> Any:
+    def log_call(self, **fields: Any) -> Any:
         call = Call(self.part, time.monotonic(), **fields)
         self.call.set(call)
         try:
@@ -101,22 +101,22 @@ class Trace:
             call.ended_s = time.monotonic()
             self.log.write(json.dumps(asdict(call)) + "\n")
 
-    def begin(self) -> None:
+    def install(self) -> None:
         """Patch the product so that it logs its calls."""
         ask, channel, take = Shell.ask, Shell.channel, ReadyShells.take
         run, phase = Coordinator.run, Coordinator._phase
 
         async def traced_ask(shell: Shell, words: Sequence[str], text: bytes = b"", **rest: Any) -> Output:
-            with self.called():
+            with self.log_call():
                 return await ask(shell, words, text, **rest)
 
         @contextlib.asynccontextmanager
         async def traced_channel(shell: Shell, text: str) -> AsyncIterator[Process]:
             async with contextlib.AsyncExitStack() as stack:
-                with self.called():
+                with self.log_call():
                     process = await stack.enter_async_context(channel(shell, text))
                 is_heartbeat = text.splitlines()[-1].startswith("heartbeat")
-                with contextlib.nullcontext() if is_heartbeat else self.called(is_stream=True):
+                with contextlib.nullcontext() if is_heartbeat else self.log_call(is_stream=True):
                     yield process
 
         async def traced_take(shells: ReadyShells) -> Process | None:
@@ -147,5 +147,5 @@ class Trace:
 
 
 if __name__ == "__main__":
-    Trace(Path(sys.argv.pop(1))).begin()
+    Trace(Path(sys.argv.pop(1))).install()
     main()

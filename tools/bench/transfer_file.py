@@ -99,7 +99,7 @@ def _object(rng: random.Random, revision: int) -> bytes:
     return text.encode()
 
 
-def packed_bytes(path: Path, argv: tuple[str, ...]) -> int:
+def compressed_bytes(path: Path, argv: tuple[str, ...]) -> int:
     """Return the size of a command's output when the file is its input."""
     length = 0
     with path.open("rb") as file, subprocess.Popen(argv, stdin=file, stdout=subprocess.PIPE) as process:

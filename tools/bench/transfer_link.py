@@ -41,15 +41,15 @@ class Link:
     bits_s: float = 0.0
     burst: str = ""
 
-    def least_s(self, size_bytes: int) -> float:
+    def min_duration_s(self, size_bytes: int) -> float:
         """Return the minimum time to send ``size_bytes``, or 0 if the link is unshaped."""
         return size_bytes * 8 / self.bits_s if self.bits_s else 0.0
 
 
 SLOW = Link("50mbit", "50 Mbit/s", 50e6, "32kb")
 FAST = Link("1gbit", "1 Gbit/s", 1e9, "512kb")
-OPEN = Link("unshaped", "unshaped")
-LINKS = (SLOW, FAST, OPEN)
+UNSHAPED = Link("unshaped", "unshaped")
+LINKS = (SLOW, FAST, UNSHAPED)
 
 
 def bridge(lab: Lab) -> str:
@@ -60,17 +60,17 @@ def bridge(lab: Lab) -> str:
 def shaped(lab: Lab, link: Link) -> Iterator[None]:
     """Limit the bridge to the speed of ``link`` for the duration of the block."""
     device = bridge(lab)
-    free(lab)
+    remove_shaping(lab)
     try:
         if link.bits_s:
             rate = ("rate", f"{link.bits_s:.0f}bit", "burst", link.burst, "latency", "400ms")
             run(["tc", "qdisc", "add", "dev", device, "root", "tbf", *rate])
         yield
     finally:
-        free(lab)
+        remove_shaping(lab)
 
 
-def free(lab: Lab) -> None:
+def remove_shaping(lab: Lab) -> None:
     """Remove any traffic shaping from the bridge."""
     subprocess.run(["tc", "qdisc", "del", "dev", bridge(lab), "root"], capture_output=True, check=False)
 
@@ -80,7 +80,7 @@ def sent_bytes(lab: Lab) -> int:
     return int(Path(f"/sys/class/net/{bridge(lab)}/statistics/tx_bytes").read_text())
 
 
-def reached_bits_s(lab: Lab, host: str, seconds: float) -> float:
+def measure_throughput(lab: Lab, host: str, seconds: float) -> float:
     """Measure the throughput of a plain TCP stream to a host with the bridge's counter. The host needs Python."""
     sink = ["docker", "exec", "-i", lab.container(host), "python3", "-c", _SINK.format(port=_PORT)]
     with subprocess.Popen(sink, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE) as process:
@@ -94,7 +94,7 @@ def reached_bits_s(lab: Lab, host: str, seconds: float) -> float:
             return (sent_bytes(lab) - before) * 8 / (time.monotonic() - started)
 
 
-class Cut:
+class ConnectionCutter:
     """Breaks this machine's SSH connections to the hosts, once, after that many bytes have passed the link."""
 
     def __init__(self, lab: Lab, hosts: Sequence[str], after_bytes: int) -> None:
@@ -105,7 +105,7 @@ class Cut:
         self._thread = threading.Thread(target=self._watch)
         self.broken = 0
 
-    def __enter__(self) -> Cut:
+    def __enter__(self) -> ConnectionCutter:
         self._thread.start()
         return self
 
@@ -125,7 +125,7 @@ class Cut:
         return len(run(argv).splitlines())
 
 
-def require_broken(cut: Cut) -> None:
+def require_broken(cut: ConnectionCutter) -> None:
     """Raise LabError if there was nothing to cut: the kernel may lack the feature, or the transfer ended too early."""
     if not cut.broken:
         raise LabError("the transfer was not cut: `ss -K` has found no connection, or cannot break one")

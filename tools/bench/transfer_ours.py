@@ -21,18 +21,18 @@ from dataclasses import asdict, dataclass
 from pathlib import Path
 
 from orchestrator.adapters.source import FileSource
-from orchestrator.adapters.ssh.fleet import Fleet
-from orchestrator.adapters.ssh.packing import Pace, packed
+from orchestrator.adapters.ssh.compression import Pace, packed
+from orchestrator.adapters.ssh.pool import ConnectionPool
 from orchestrator.adapters.templates import read_templates
 from orchestrator.core.inventory.declared import Paths, Policies
 from orchestrator.core.inventory.inventory import Host, Inventory, Role
 from orchestrator.core.model.call import Script
-from orchestrator.core.model.outcome import Ended
+from orchestrator.core.model.outcome import ActionResult
 from orchestrator.core.model.plan import Push
 from orchestrator.core.scripts import Scripts
 from orchestrator.core.transfer.relay import Packing, Relay, TransferFacts, key_kind, parse_transfer_facts, relay_of
 from orchestrator.engine.transfer import Transfers
-from orchestrator.ports import Remote, Source
+from orchestrator.ports import PushSource, Remote
 from tests.e2e.lab.commands import LabError, run
 from tests.e2e.lab.lab import Lab
 from tools.bench.memory import anonymous_bytes
@@ -40,12 +40,12 @@ from tools.bench.transfer_file import Sample
 
 RUN, ATTEMPT = "20260101t000000z-0000", "1-000000"
 STATE = Paths.model_fields["state"].default
-PLACE = f"{STATE}/{RUN}/snapshot.db"
+TARGET_PATH = f"{STATE}/{RUN}/snapshot.db"
 TICK_S, SAMPLE_S = 0.01, 0.05
 
 
 @dataclass(slots=True)
-class Figures:
+class TransferMetrics:
     """What the process measures about itself.
 
     ``took_s`` is the time from the first connection to the last verification. ``lag_s`` is the longest time that the
@@ -66,13 +66,13 @@ def copy_bytes(sample: Sample) -> int:
     return asyncio.run(count())
 
 
-async def bring(lab: Lab, hosts: Sequence[str], file: Path, *, fan_out: bool, sha256: str = "") -> Figures:
+async def distribute(lab: Lab, hosts: Sequence[str], file: Path, *, fan_out: bool, sha256: str = "") -> TransferMetrics:
     """Copy a file to all hosts and verify it there. Raises LabError on failure.
 
     A restore already knows ``sha256`` from reading the snapshot. If it is not given, the file is read an extra time.
     """
     sha256 = sha256 or await asyncio.to_thread(_sha256, file)
-    metrics = Figures()
+    metrics = TransferMetrics()
     async with _connect(lab, hosts) as (pool, remotes):  # not timed: a restore does this while planning
         relay = await _relay(lab, pool, remotes)
     if not fan_out:
@@ -86,9 +86,9 @@ async def bring(lab: Lab, hosts: Sequence[str], file: Path, *, fan_out: bool, sh
 
 
 @asynccontextmanager
-async def _connect(lab: Lab, hosts: Sequence[str]) -> AsyncIterator[tuple[Fleet, dict[str, Remote]]]:
+async def _connect(lab: Lab, hosts: Sequence[str]) -> AsyncIterator[tuple[ConnectionPool, dict[str, Remote]]]:
     """Open new connections to all hosts."""
-    async with Fleet(_inventory(lab, hosts), read_templates(), None) as pool:
+    async with ConnectionPool(_inventory(lab, hosts), read_templates(), None) as pool:
         opened = await pool.open(hosts)
         if refused := [output.detail for output in opened.failures.values()]:
             raise LabError("; ".join(refused))
@@ -101,7 +101,7 @@ async def _settle(remote: Remote) -> None:
         raise LabError(f"{remote.name}: {settled.detail}")
 
 
-async def _relay(lab: Lab, pool: Fleet, remotes: Mapping[str, Remote]) -> Relay:
+async def _relay(lab: Lab, pool: ConnectionPool, remotes: Mapping[str, Remote]) -> Relay:
     """Probe the links between the hosts, as the product does before it makes a plan."""
     endpoints = {name: ((lab.addresses[name], 22),) for name in remotes}
     keys = {name: pool.public_key(name) for name in remotes}
@@ -111,24 +111,24 @@ async def _relay(lab: Lab, pool: Fleet, remotes: Mapping[str, Remote]) -> Relay:
         others = [name for name in remotes if name != remote.name]
         peers = tuple(word for name in others for word in (name, lab.addresses[name], "22", key_kind(keys[name])))
         script = Script(file="observe/transfer.sh", values={"peers": peers})
-        return parse_transfer_facts((await remote.look(script.command(text))).text)
+        return parse_transfer_facts((await remote.query(script.command(text))).text)
 
     facts = await asyncio.gather(*map(probe_links, remotes.values()))
     return relay_of(dict(zip(remotes, facts, strict=True)), endpoints, keys)
 
 
-async def _distribute(pool: Fleet, relay: Relay, hosts: Sequence[str], file: Path, sha256: str) -> None:
+async def _distribute(pool: ConnectionPool, relay: Relay, hosts: Sequence[str], file: Path, sha256: str) -> None:
     source = FileSource(file)
     transfers = Transfers(relay, pool.carrier(relay), ATTEMPT, lambda note: print(note, file=sys.stderr))
 
-    async def opened() -> Source:
+    async def opened() -> PushSource:
         return source
 
     async def send_to(name: str) -> None:
-        push = Push(path=PLACE, sha256=sha256, size_bytes=source.size_bytes)
+        push = Push(path=TARGET_PATH, sha256=sha256, size_bytes=source.size_bytes)
         outcome = await transfers.bring(name, push, opened, lambda done, total: None)
-        if outcome.ended is not Ended.DONE:
-            raise LabError(f"{name}: {outcome.ended.name}: {outcome.detail}")
+        if outcome.result is not ActionResult.DONE:
+            raise LabError(f"{name}: {outcome.result.name}: {outcome.detail}")
 
     try:
         await asyncio.gather(*map(send_to, hosts))
@@ -156,7 +156,7 @@ def _inventory(lab: Lab, hosts: Sequence[str]) -> Inventory:
 
 
 @asynccontextmanager
-async def _timed(metrics: Figures) -> AsyncIterator[None]:
+async def _timed(metrics: TransferMetrics) -> AsyncIterator[None]:
     """Time the block, and record the largest wake-up delay of a task that repeatedly sleeps for TICK_S."""
 
     async def tick() -> None:
@@ -181,14 +181,14 @@ def _sha256(file: Path) -> str:
 
 
 @dataclass(frozen=True, slots=True)
-class Child:
+class ChildUsage:
     """The measurements of one child process, and the peak of its anonymous memory."""
 
-    figures: Figures
+    metrics: TransferMetrics
     anonymous_bytes: int
 
 
-def in_child_on_own_processor(lab: Lab, hosts: Sequence[str], sample: Sample) -> Child:
+def run_on_dedicated_cpu(lab: Lab, hosts: Sequence[str], sample: Sample) -> ChildUsage:
     """Run the transfer with the product pinned to the first CPU and the hosts to the others. Raises LabError."""
     first, *others = sorted(os.sched_getaffinity(0))
     if not others:
@@ -197,12 +197,12 @@ def in_child_on_own_processor(lab: Lab, hosts: Sequence[str], sample: Sample) ->
     update = ["docker", "update", "--cpuset-cpus"]
     run([*update, ",".join(map(str, others)), *containers])
     try:
-        return in_child(hosts, sample, fan_out=True, before=("taskset", "-c", str(first)))
+        return run_in_child(hosts, sample, fan_out=True, before=("taskset", "-c", str(first)))
     finally:
         run([*update, ",".join(map(str, (first, *others))), *containers])
 
 
-def in_child(hosts: Sequence[str], sample: Sample, *, fan_out: bool, before: Sequence[str] = ()) -> Child:
+def run_in_child(hosts: Sequence[str], sample: Sample, *, fan_out: bool, before: Sequence[str] = ()) -> ChildUsage:
     """Run `distribute` in a child process, on the lab that the environment selects. Raises LabError."""
     mode = "fan-out" if fan_out else "alone"
     argv = [*before, sys.executable, "-m", "tools.bench.transfer_ours", str(sample.path), sample.sha256, mode, *hosts]
@@ -214,7 +214,7 @@ def in_child(hosts: Sequence[str], sample: Sample, *, fan_out: bool, before: Seq
         stdout, stderr = (stream.read().decode() for stream in (process.stdout, process.stderr) if stream)
     if process.returncode:
         raise LabError(f"{' '.join(argv)}: exit {process.returncode}\n{stderr}")
-    return Child(Figures(**json.loads(stdout)), peak)
+    return ChildUsage(TransferMetrics(**json.loads(stdout)), peak)
 
 
 def _cpu_s(who: int) -> float:
@@ -224,7 +224,7 @@ def _cpu_s(who: int) -> float:
 
 def main() -> int:
     file, sha256, mode, *hosts = sys.argv[1:]
-    transfer = bring(Lab.from_environment(), hosts, Path(file), fan_out=mode == "fan-out", sha256=sha256)
+    transfer = distribute(Lab.from_environment(), hosts, Path(file), fan_out=mode == "fan-out", sha256=sha256)
     try:
         metrics = asyncio.run(transfer)
     except LabError as error:

@@ -9,7 +9,7 @@ from typing import TypeVar
 Round = TypeVar("Round")
 
 
-def play_by_turns(variants: Iterable[str], run_round: Callable[[str], Round], rounds: int) -> list[Round]:
+def run_in_turns(variants: Iterable[str], run_round: Callable[[str], Round], rounds: int) -> list[Round]:
     """Run all rounds. The first variant rotates, so that a change in the machine's load affects all of them equally."""
     names = list(variants)
     results = []

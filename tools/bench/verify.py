@@ -17,44 +17,44 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import NamedTuple
 
-from orchestrator.adapters.fleet_file import load_fleet
-from orchestrator.app.fleet import tasks_of
-from orchestrator.app.fleet_cluster import do_task
+from orchestrator.adapters.config.fleet_file import load_fleet
+from orchestrator.app.fleet.actions import do_task
+from orchestrator.app.fleet.dispatch import tasks_of
 from tests.support.fleets import make_fleet
 from tests.support.snapshots import BINARIES, make_snapshot
 from tools.bench.cluster import SNAPSHOTS
-from tools.bench.machine import INSTALLED, describe_machine, load
+from tools.bench.machine import BYTECODE_ENVIRONMENT, describe_machine, load_average
 
 CLUSTERS, KEYS, VALUE_BYTES = 60, 10_000, 1000
 ROUNDS = int(os.environ.get("ROUNDS", "3"))
 
 
-class Spent(NamedTuple):
+class ElapsedTime(NamedTuple):
     """Wall-clock time and CPU time, in seconds."""
 
-    clock_s: float
-    processor_s: float
+    wall_s: float
+    cpu_s: float
 
 
-def one_by_one(file: Path) -> Spent:
+def verify_sequentially(file: Path) -> ElapsedTime:
     """Verify all clusters sequentially in this process, and return the total time."""
     tasks = [task.model_dump_json() for task in tasks_of("verify", load_fleet(file), None)]
-    started = Spent(time.monotonic(), time.process_time())
+    started = ElapsedTime(time.monotonic(), time.process_time())
     for task in tasks:
         assert '"verdict":"good"' in do_task(task)
-    return Spent(time.monotonic() - started.clock_s, time.process_time() - started.processor_s)
+    return ElapsedTime(time.monotonic() - started.wall_s, time.process_time() - started.cpu_s)
 
 
-def fleet(file: Path, action: str = "verify", *options: str) -> Spent:
+def time_fleet_command(file: Path, action: str = "verify", *options: str) -> ElapsedTime:
     """Run a `fleet` command, and return its time including child processes."""
     argv = [sys.executable, "-m", "orchestrator", "fleet", action, str(file), "--quiet", *options]
-    started = Spent(time.monotonic(), _children_cpu_s())
-    subprocess.run(argv, check=True, stdout=subprocess.DEVNULL, env=INSTALLED)
-    return Spent(time.monotonic() - started.clock_s, _children_cpu_s() - started.processor_s)
+    started = ElapsedTime(time.monotonic(), _children_cpu_s())
+    subprocess.run(argv, check=True, stdout=subprocess.DEVNULL, env=BYTECODE_ENVIRONMENT)
+    return ElapsedTime(time.monotonic() - started.wall_s, _children_cpu_s() - started.cpu_s)
 
 
-def middle(rounds: Sequence[Spent]) -> Spent:
-    return Spent(*map(statistics.median, zip(*rounds, strict=True)))
+def median_time(rounds: Sequence[ElapsedTime]) -> ElapsedTime:
+    return ElapsedTime(*map(statistics.median, zip(*rounds, strict=True)))
 
 
 def _children_cpu_s() -> float:
@@ -64,20 +64,22 @@ def _children_cpu_s() -> float:
 
 def main() -> int:
     snapshot = make_snapshot(SNAPSHOTS, keys=KEYS, value_bytes=VALUE_BYTES)
-    cpus, load_before = os.cpu_count() or 1, load()
+    cpus, load_before = os.cpu_count() or 1, load_average()
     with tempfile.TemporaryDirectory(dir=SNAPSHOTS) as directory:
         file = make_fleet(Path(directory), (f"cluster-{number}" for number in range(CLUSTERS)), snapshot)
-        fleet(file)  # compile the bytecode, as an installation does
-        rounds = [(one_by_one(file), fleet(file)) for _ in range(ROUNDS)]  # alternate, in case the load changes
-        rehearsed = fleet(file, "rehearse", "--etcd", str(BINARIES))
-    sequential, parallel = map(middle, zip(*rounds, strict=True))
+        time_fleet_command(file)  # compile the bytecode, as an installation does
+        rounds = [
+            (verify_sequentially(file), time_fleet_command(file)) for _ in range(ROUNDS)
+        ]  # alternate, in case the load changes
+        rehearsed = time_fleet_command(file, "rehearse", "--etcd", str(BINARIES))
+    sequential, parallel = map(median_time, zip(*rounds, strict=True))
     print(describe_machine(load_before))
     print(f"{CLUSTERS} backups of {snapshot.stat().st_size / 1e6:.0f} MB; medians of {ROUNDS} rounds")
-    print(f"sequential: {sequential.clock_s:.1f} s, {sequential.processor_s:.1f} s of CPU")
-    print(f"fleet verify: {parallel.clock_s:.1f} s, {parallel.processor_s:.1f} s of CPU on {cpus} CPUs")
-    print(f"fleet rehearse, one round: {rehearsed.clock_s:.1f} s, {rehearsed.processor_s:.1f} s of CPU")
-    print(f"\nratio fleet-verify: {parallel.clock_s * cpus / sequential.clock_s:.2f}")
-    print(f"ratio fleet-verify-processor: {parallel.processor_s / sequential.processor_s:.2f}")
+    print(f"sequential: {sequential.wall_s:.1f} s, {sequential.cpu_s:.1f} s of CPU")
+    print(f"fleet verify: {parallel.wall_s:.1f} s, {parallel.cpu_s:.1f} s of CPU on {cpus} CPUs")
+    print(f"fleet rehearse, one round: {rehearsed.wall_s:.1f} s, {rehearsed.cpu_s:.1f} s of CPU")
+    print(f"\nratio fleet-verify: {parallel.wall_s * cpus / sequential.wall_s:.2f}")
+    print(f"ratio fleet-verify-processor: {parallel.cpu_s / sequential.cpu_s:.2f}")
     return 0
 
 

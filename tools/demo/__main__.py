@@ -98,8 +98,8 @@ def _require_linux() -> None:
 
 def _refuse_taken_ports() -> None:
     """Raise NotPossibleError if the hosts' loopback addresses are in use."""
-    for host in cluster.hosts(hosts.Folders.subnet):
-        for port in cluster.ports(hosts.Folders, host):
+    for host in cluster.hosts(hosts.DirectorySite.subnet):
+        for port in cluster.ports(hosts.DirectorySite, host):
             with socket.socket() as probe:
                 probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
                 try:
@@ -149,7 +149,7 @@ def _run_scenario(argv: list[str]) -> int:
     finally:
         for number in (signal.SIGTERM, signal.SIGHUP):
             signal.signal(number, signal.SIG_IGN)  # a second signal must not interrupt the cleanup
-        init.end_descendants()
+        init.kill_descendants()
 
 
 def _finish(directory: Path, status: int, *, keep: bool, took_s: float) -> None:

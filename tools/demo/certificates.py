@@ -14,11 +14,11 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
-VALID = timedelta(days=90)
+VALIDITY = timedelta(days=90)
 
 
 @dataclass(frozen=True, slots=True)
-class Authority:
+class CertificateAuthority:
     """A CA: a self-signed certificate and its key."""
 
     certificate: x509.Certificate
@@ -37,7 +37,7 @@ class Authority:
         """The CA certificate in PEM format."""
         return self.certificate.public_bytes(serialization.Encoding.PEM)
 
-    def issue(self, stem: Path, names: Iterable[str], valid: timedelta = VALID) -> None:
+    def issue(self, stem: Path, names: Iterable[str], valid: timedelta = VALIDITY) -> None:
         """Write ``stem``.crt and ``stem``.key, for a server and client with these names (DNS or address)."""
         key = ec.generate_private_key(ec.SECP256R1())
         issuer = self.certificate.subject.get_attributes_for_oid(NameOID.COMMON_NAME)[0].value
@@ -59,7 +59,7 @@ class Authority:
 
 
 def _builder(
-    name: str, issuer: str, key: ec.EllipticCurvePublicKey, valid: timedelta = VALID
+    name: str, issuer: str, key: ec.EllipticCurvePublicKey, valid: timedelta = VALIDITY
 ) -> x509.CertificateBuilder:
     now = datetime.now(UTC)
     return x509.CertificateBuilder(

@@ -15,8 +15,8 @@ from pathlib import Path
 import asyncssh
 
 from tools.demo import etcd, host_files
-from tools.demo.certificates import Authority
-from tools.demo.etcd import Member, SilentError
+from tools.demo.certificates import CertificateAuthority
+from tools.demo.etcd import Member, MemberUnavailableError
 from tools.demo.hosts import Host, Site
 from tools.demo.inventory import inventory
 from tools.demo.paths import create_hosts_directory, remove_hosts_directory
@@ -69,7 +69,7 @@ class Cluster:
     def masters(self) -> tuple[Host, ...]:
         return tuple(host for host in self.site.hosts if host.member)
 
-    def make(self) -> None:
+    def create(self) -> None:
         """Write all files of a new cluster, replacing any previous cluster in the directory."""
         remove_hosts_directory(self.site.folder)
         shutil.rmtree(self.laptop, ignore_errors=True)
@@ -79,7 +79,7 @@ class Cluster:
         key = self.ssh / "id_ed25519"
         key.touch(mode=0o600)  # OpenSSH refuses a key that others can read
         operator.write_private_key(str(key))
-        ca = Authority.new("demo authority")
+        ca = CertificateAuthority.new("demo authority")
         (self.laptop / "ca.crt").write_bytes(ca.pem)
         ca.issue(self.laptop / "client", ["laptop"])
         trust = host_files.Trust(ca, operator)
@@ -96,7 +96,7 @@ class Cluster:
         self.site.prepare()
         for host in self.site.hosts:
             self._powered[host.name] = asyncio.create_task(self._keep_powered(host))
-        await asyncio.gather(*(self.answers(host) for host in self.site.hosts))
+        await asyncio.gather(*(self.wait_for_ssh(host) for host in self.site.hosts))
 
     async def _keep_powered(self, host: Host) -> None:
         while True:
@@ -112,7 +112,7 @@ class Cluster:
         for process in self._processes.values():
             self.site.switch_off(process)
 
-    async def answers(self, host: Host, timeout_s: float = 120.0) -> None:
+    async def wait_for_ssh(self, host: Host, timeout_s: float = 120.0) -> None:
         """Wait until the host accepts SSH commands. Raises NotUpError."""
         deadline = time.monotonic() + timeout_s
         while True:
@@ -151,7 +151,7 @@ class Cluster:
         context.load_cert_chain(self.laptop / "client.crt", self.laptop / "client.key")
         return Member(host.address, context)
 
-    async def healthy(self, masters: Iterable[Host], timeout_s: float = 120.0) -> None:
+    async def wait_healthy(self, masters: Iterable[Host], timeout_s: float = 120.0) -> None:
         """Wait until each of these members serves a quorum read. Raises NotUpError."""
         deadline = time.monotonic() + timeout_s
         for host in masters:
@@ -159,7 +159,7 @@ class Cluster:
                 try:
                     await asyncio.to_thread(self.member(host).revision)
                     break
-                except SilentError as error:
+                except MemberUnavailableError as error:
                     if time.monotonic() > deadline:
                         raise NotUpError(f"etcd on {host.name}: {error}") from error
                     await asyncio.sleep(POLL_S)

@@ -20,7 +20,7 @@ TIMEOUT_S = 5.0
 OPERATIONS_PER_TXN = 128  # etcd's default --max-txn-ops
 
 
-class SilentError(Exception):
+class MemberUnavailableError(Exception):
     """The member does not respond, because it is not running or has no quorum."""
 
 
@@ -39,11 +39,11 @@ class Member:
             response = connection.getresponse()
             body = response.read()
         except (OSError, http.client.HTTPException) as error:
-            raise SilentError(f"{self._address}: {error}") from error
+            raise MemberUnavailableError(f"{self._address}: {error}") from error
         finally:
             connection.close()
         if response.status != 200:
-            raise SilentError(f"{self._address}: {body.decode(errors='replace').strip()}")
+            raise MemberUnavailableError(f"{self._address}: {body.decode(errors='replace').strip()}")
         result: dict[str, Any] = json.loads(body)
         return result
 
@@ -55,7 +55,12 @@ class Member:
         for start in range(0, len(puts), OPERATIONS_PER_TXN):
             self._write({"success": puts[start : start + OPERATIONS_PER_TXN]})
 
-    @retry(retry=retry_if_exception_type(SilentError), stop=stop_after_attempt(5), wait=wait_fixed(1), reraise=True)
+    @retry(
+        retry=retry_if_exception_type(MemberUnavailableError),
+        stop=stop_after_attempt(5),
+        wait=wait_fixed(1),
+        reraise=True,
+    )
     def _write(self, transaction: Mapping[str, Any]) -> None:
         """Send a transaction, with retries because the leader may change on a busy machine. Puts are idempotent."""
         self.call("/v3/kv/txn", transaction)

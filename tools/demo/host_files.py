@@ -14,8 +14,8 @@ from pathlib import Path
 import asyncssh
 
 from tools.demo import hosts
-from tools.demo.certificates import Authority
-from tools.demo.hosts import INTERPRETER, PROGRAMS, STANDINS, Host, Site, host_path
+from tools.demo.certificates import CertificateAuthority
+from tools.demo.hosts import BIN_DIRECTORY, INTERPRETER, STANDINS, Host, Site, host_path
 from tools.demo.paths import is_plain
 
 DATA = "/mnt/master-pd/etcd"
@@ -24,7 +24,7 @@ API_PORT = 6443
 TEMPLATES = hosts.TESTS / "e2e/lab/node"
 KUBERNETES_OBJECTS = hosts.TESTS / "support/kubernetes_objects.py"
 
-FOLDERS = ("/etc/ssh", "/opt/kublr/bin", PROGRAMS, "/root", "/run", "/var/lib", "/var/log", "/var/tmp")
+DIRECTORIES = ("/etc/ssh", "/opt/kublr/bin", BIN_DIRECTORY, "/root", "/run", "/var/lib", "/var/log", "/var/tmp")
 
 # What this machine's binaries need in /etc: shared libraries, alternatives, TLS defaults.
 MACHINE_SETTINGS = (
@@ -39,7 +39,7 @@ MACHINE_SETTINGS = (
     "ssl/openssl.cnf",
 )
 
-TEXTS = {
+STATIC_FILES = {
     "/etc/group": "root:x:0:\nnogroup:x:65534:\n",
     "/etc/hosts": "127.0.0.1 localhost\n",
     "/etc/nsswitch.conf": "passwd: files\ngroup: files\nhosts: files\n",
@@ -65,7 +65,7 @@ TEXTS = {
 }
 
 # Only for hosts that are plain directories. Hosts in namespaces use this machine's binaries.
-FOLDER_PROGRAMS = {
+DIRECTORY_HOST_SCRIPTS = {
     "id": """\
         #!/bin/sh
         # Stand-in for id(1): the login of a host that is only a directory acts as root.
@@ -85,18 +85,18 @@ FOLDER_PROGRAMS = {
 class Trust:
     """The credentials that a demo cluster trusts: its CA and the operator's SSH key."""
 
-    authority: Authority
+    ca: CertificateAuthority
     operator: asyncssh.SSHKey
 
 
 def write_host_files(site: Site, host: Host, trust: Trust) -> str:
     """Populate the host's directory. Return its SSH host key as a known_hosts line without the address."""
-    for directory in FOLDERS:
+    for directory in DIRECTORIES:
         host_path(site, host, directory).mkdir(parents=True)
     host_path(site, host, DATA if host.member else "/mnt").mkdir(parents=True, mode=0o700)
     _write_settings(site, host)
     _write_executables(site, host)
-    _write_cluster_files(site, host, trust.authority)
+    _write_cluster_files(site, host, trust.ca)
     if host.member:
         _write_images(site, host)
         _write_manifests(site, host)
@@ -118,8 +118,8 @@ def _write_settings(site: Site, host: Host) -> None:
             shutil.copytree(source, target, symlinks=True)
         elif source.exists():
             shutil.copy2(source, target, follow_symlinks=False)
-    for path, text in TEXTS.items():
-        _write(site, host, path, textwrap.dedent(text).format(programs=site.on_host(host, PROGRAMS)))
+    for path, text in STATIC_FILES.items():
+        _write(site, host, path, textwrap.dedent(text).format(programs=site.on_host(host, BIN_DIRECTORY)))
     _write(site, host, "/etc/hostname", f"{host.name}\n")
 
 
@@ -132,16 +132,16 @@ def _write_executables(site: Site, host: Host) -> None:
         path = f"/opt/demo/{name}"
         shutil.copy2(STANDINS / source, host_path(site, host, path))
         call = shlex.join([str(INTERPRETER), "-S", "-E", site.on_host(host, path)])
-        _write(site, host, f"{PROGRAMS}/{name}", f'#!/bin/sh\nexec {call} "$@"\n', 0o755)
+        _write(site, host, f"{BIN_DIRECTORY}/{name}", f'#!/bin/sh\nexec {call} "$@"\n', 0o755)
     if not site.isolated:
-        for name, text in FOLDER_PROGRAMS.items():
-            _write(site, host, f"{PROGRAMS}/{name}", text, 0o755)
+        for name, text in DIRECTORY_HOST_SCRIPTS.items():
+            _write(site, host, f"{BIN_DIRECTORY}/{name}", text, 0o755)
     for unit in TEMPLATES.glob("*.service"):
         text = unit.read_text().replace("/opt/", site.on_host(host, "/opt") + "/")
         _write(site, host, f"/etc/systemd/system/{unit.name}", text)
 
 
-def _write_cluster_files(site: Site, host: Host, ca: Authority) -> None:
+def _write_cluster_files(site: Site, host: Host, ca: CertificateAuthority) -> None:
     servers = " ".join(f"{other.address}:{API_PORT}" for other in site.hosts if other.member)
     _write(site, host, "/etc/kublr/standin.conf", f'apiservers="{servers}"\n')
     _write(site, host, "/etc/kublr/daemon.yaml", f"etcd_storage:\n  path: {site.on_host(host, DATA)}\n")
@@ -161,14 +161,14 @@ def _write_images(site: Site, host: Host) -> None:
     bin_directory.mkdir(parents=True)
     shutil.copy2(STANDINS / "etcd-pod", bin_directory)
     for name in ("etcd", "etcdctl", "etcdutl"):
-        if is_plain(hosts.ETCD_PROGRAMS):
-            (bin_directory / name).symlink_to(hosts.ETCD_PROGRAMS / name)
+        if is_plain(hosts.ETCD_BINARIES):
+            (bin_directory / name).symlink_to(hosts.ETCD_BINARIES / name)
         else:  # the product looks for etcdctl beside the running etcd's real path, which must have no blanks
-            shutil.copy2(hosts.ETCD_PROGRAMS / name, bin_directory)
+            shutil.copy2(hosts.ETCD_BINARIES / name, bin_directory)
     image: Mapping[str, object] = {
         "entrypoint": ["/usr/local/bin/etcd-pod"],
         "mounts": {"/usr/local/bin": site.on_host(host, f"{directory}/bin")},
-        "shows": [str(hosts.ETCD_PROGRAMS)],
+        "shows": [str(hosts.ETCD_BINARIES)],
     }
     _write(site, host, f"{directory}/image.json", json.dumps(image))
 

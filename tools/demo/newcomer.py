@@ -18,7 +18,7 @@ from tests.e2e.lab.laptop import Laptop
 from tests.e2e.lab.terminal import Terminal
 from tests.support.terminal_text import lines_of
 from tools.demo.cluster import NAME, Cluster
-from tools.demo.typist import WrongAnswerError
+from tools.demo.runbook_operator import UnexpectedOutputError
 
 COLUMNS = 100
 
@@ -30,7 +30,7 @@ class Newcomer:
     laptop: Laptop
 
     @contextmanager
-    def types(self, command: str, code: int, *expected: str) -> Iterator[Terminal]:
+    def start_command(self, command: str, code: int, *expected: str) -> Iterator[Terminal]:
         """Start a command and yield its terminal. It must exit with ``code`` and print ``expected`` in order."""
         print(f"\n$ orchestrator {command}", flush=True)
         with Terminal(self.laptop, *command.split()) as terminal:
@@ -40,11 +40,13 @@ class Newcomer:
             print("\n".join(lines), flush=True)
         output = " ".join(" ".join(lines).split())
         if exit_code != code or not re.search(".*".join(map(re.escape, expected)), output):
-            raise WrongAnswerError(f"orchestrator {command}: exit {exit_code}, not {code}, or not shown: {expected}")
+            raise UnexpectedOutputError(
+                f"orchestrator {command}: exit {exit_code}, not {code}, or not shown: {expected}"
+            )
 
-    def runs(self, command: str, code: int, *expected: str) -> None:
+    def run_command(self, command: str, code: int, *expected: str) -> None:
         """Run a command that needs no input, and check its exit code and output."""
-        with self.types(command, code, *expected):
+        with self.start_command(command, code, *expected):
             pass
 
 
@@ -58,15 +60,17 @@ def restore(cluster: Cluster, snapshot: Path) -> None:
     backup.symlink_to(snapshot)
     operator = Newcomer(Laptop(home, None, {"COLUMNS": str(COLUMNS), "LINES": "50"}))
 
-    operator.runs(f"init root@{cluster.masters[0].address} --name {NAME}", 0, "orchestrator.yml", "next")
-    operator.runs("check", 0, "quorum-lost", "0 blockers")
-    operator.runs("plan --snapshot backup.db --summary", 0, "outage", "point of no return", "next: ")
-    with operator.types("restore --snapshot backup.db", 130, "interrupted", "next: orchestrator resume") as terminal:
+    operator.run_command(f"init root@{cluster.masters[0].address} --name {NAME}", 0, "orchestrator.yml", "next")
+    operator.run_command("check", 0, "quorum-lost", "0 blockers")
+    operator.run_command("plan --snapshot backup.db --summary", 0, "outage", "point of no return", "next: ")
+    with operator.start_command(
+        "restore --snapshot backup.db", 130, "interrupted", "next: orchestrator resume"
+    ) as terminal:
         terminal.until("Type the cluster's name")
         terminal.type(f"{NAME}\n")
         terminal.until("phase 7/13 keep")
         terminal.type("\x03")
-    operator.runs("status", 0, "STOPPED", "etcd is down on 3 masters for", "next: ", "resume")
-    operator.runs("resume", 0, "restored: every member is proven", "outage", "s, from the first")
-    operator.runs("status", 0, "No run is open", "complete", "finish")
-    operator.runs("report", 0, "report.html")
+    operator.run_command("status", 0, "STOPPED", "etcd is down on 3 masters for", "next: ", "resume")
+    operator.run_command("resume", 0, "restored: every member is proven", "outage", "s, from the first")
+    operator.run_command("status", 0, "No run is open", "complete", "finish")
+    operator.run_command("report", 0, "report.html")

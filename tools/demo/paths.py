@@ -47,11 +47,11 @@ def remove_hosts_directory(directory: Path) -> None:
         shutil.rmtree(hosts)
 
 
-def show(path: Path) -> str:
+def display_path(path: Path) -> str:
     """Return the path, relative to the working directory if it is inside."""
     return str(path.relative_to(Path.cwd())) if path.is_relative_to(Path.cwd()) else str(path)
 
 
 def quoted(path: Path) -> str:
     """Return the path as the user would type it in a shell."""
-    return shlex.quote(show(path))
+    return shlex.quote(display_path(path))

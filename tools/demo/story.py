@@ -20,52 +20,52 @@ from pathlib import Path
 import asyncssh
 
 from tests.support import kubernetes_objects
-from tools.demo import newcomer, typist
+from tools.demo import newcomer, runbook_operator
 from tools.demo.cluster import NAME, Cluster, NotUpError, hosts
-from tools.demo.etcd import SilentError
+from tools.demo.etcd import MemberUnavailableError
 from tools.demo.host_files import DATA
-from tools.demo.hosts import Folders, Host, Namespaces
-from tools.demo.paths import quoted, show
-from tools.demo.typist import WrongAnswerError
+from tools.demo.hosts import DirectorySite, Host, NamespaceSite
+from tools.demo.paths import display_path, quoted
+from tools.demo.runbook_operator import UnexpectedOutputError
 
 PREFIX = "/registry/configmaps/demo/"
-LATER = 200
+WRITES_AFTER_BACKUP = 200
 HERE = Path.cwd()
 
 
-class StoryError(Exception):
+class ScenarioError(Exception):
     """A step of the scenario did not have the expected result."""
 
 
 @dataclass(slots=True)
-class Story:
+class DemoScenario:
     """One run of the demo's scenario."""
 
     cluster: Cluster
     keys: int
-    began: float = field(default_factory=time.monotonic)
+    started_s: float = field(default_factory=time.monotonic)
 
-    def say(self, text: str) -> None:
+    def print_line(self, text: str) -> None:
         print(text, flush=True)
 
-    def chapter(self, title: str) -> None:
-        print(f"\n{time.monotonic() - self.began:5.1f} s  {title}", flush=True)
+    def print_heading(self, title: str) -> None:
+        print(f"\n{time.monotonic() - self.started_s:5.1f} s  {title}", flush=True)
 
     @property
     def snapshot(self) -> Path:
         return self.cluster.site.folder / "snapshot.db"
 
-    async def tell(self, arguments: argparse.Namespace) -> None:
+    async def run(self, arguments: argparse.Namespace) -> None:
         """Run all steps. Raises ScenarioError, NotUpError, MemberUnavailableError or asyncssh.Error on failure."""
         await self.bring_up()
         backed_up = await self.write_and_back_up()
-        await self.go_on_writing()
+        await self.write_after_backup()
         await self.damage()
         if arguments.yourself:
-            await self.open_shell(YOURSELF)
+            await self.open_shell(YOURSELF_GREETING)
             return
         if arguments.newcomer:
-            self.chapter("A newcomer restores it, with the address of one master and the backup:")
+            self.print_heading("A newcomer restores it, with the address of one master and the backup:")
             await asyncio.to_thread(newcomer.restore, self.cluster, self.snapshot)
         else:
             await self.restore(by_hand=arguments.by_hand)
@@ -75,12 +75,12 @@ class Story:
         masters = len(self.cluster.masters)
         workers = len(self.cluster.site.hosts) - masters
         where = "in its own namespaces" if self.cluster.site.isolated else "on a loopback address"
-        self.chapter(f"Starting a Kublr cluster: {masters} masters, {workers} workers, each {where}.")
-        self.say("         etcd, TLS and SSH are real; the Kublr agent, kubelet, API server, systemd and Docker")
-        self.say("         are stand-ins (tests/standins/README.md).")
-        self.cluster.make()
+        self.print_heading(f"Starting a Kublr cluster: {masters} masters, {workers} workers, each {where}.")
+        self.print_line("         etcd, TLS and SSH are real; the Kublr agent, kubelet, API server, systemd and Docker")
+        self.print_line("         are stand-ins (tests/standins/README.md).")
+        self.cluster.create()
         await self.cluster.switch_on()
-        await self.cluster.healthy(self.cluster.masters)
+        await self.cluster.wait_healthy(self.cluster.masters)
         await self._wait_for_nodes()
 
     async def _wait_for_nodes(self) -> None:
@@ -88,13 +88,15 @@ class Story:
         member, deadline = self.cluster.member(self.cluster.masters[0]), time.monotonic() + 120
         while len(await asyncio.to_thread(member.pairs, "/registry/minions/")) < len(self.cluster.site.hosts):
             if time.monotonic() > deadline:
-                raise StoryError("not every host has registered its Node")
+                raise ScenarioError("not every host has registered its Node")
             await asyncio.sleep(0.2)
 
     async def write_and_back_up(self) -> dict[str, bytes]:
         """Write ConfigMaps and take a backup. Return the keys that a restore must bring back."""
         first, *_ = self.cluster.masters
-        self.chapter(f"Writing {self.keys} ConfigMaps, then making a backup with Kublr's own command on {first.name}.")
+        self.print_heading(
+            f"Writing {self.keys} ConfigMaps, then making a backup with Kublr's own command on {first.name}."
+        )
         backed_up = configmaps("before", self.keys)
         await asyncio.to_thread(self.cluster.member(first).put, backed_up)
         kublr = self.cluster.site.on_host(first, "/opt/kublr/bin/kublr")
@@ -104,23 +106,25 @@ class Story:
             fetched = await connection.run(f"cat {backup} && rm {backup}", encoding=None, check=True)
         self.snapshot.touch(mode=0o600)
         self.snapshot.write_bytes(fetched.stdout if isinstance(fetched.stdout, bytes) else b"")
-        self.say(f"         {show(self.snapshot)}: {self.snapshot.stat().st_size} bytes")
+        self.print_line(f"         {display_path(self.snapshot)}: {self.snapshot.stat().st_size} bytes")
         return backed_up
 
-    async def go_on_writing(self) -> None:
-        self.chapter(f"After the backup: writing {LATER} more ConfigMaps, and changing {LATER} of the first ones.")
-        changed = {key: value + b" (changed)" for key, value in configmaps("before", LATER).items()}
+    async def write_after_backup(self) -> None:
+        self.print_heading(
+            f"After the backup: writing {WRITES_AFTER_BACKUP} more ConfigMaps, and changing {WRITES_AFTER_BACKUP} of the first ones."
+        )
+        changed = {key: value + b" (changed)" for key, value in configmaps("before", WRITES_AFTER_BACKUP).items()}
         member = self.cluster.member(self.cluster.masters[0])
-        await asyncio.to_thread(member.put, configmaps("after", LATER) | changed)
+        await asyncio.to_thread(member.put, configmaps("after", WRITES_AFTER_BACKUP) | changed)
 
     async def damage(self) -> None:
         survivor, *victims = self.cluster.masters
         names = " and ".join(host.name for host in victims)
-        self.chapter(f"Disaster: the databases of {names} are overwritten.")
+        self.print_heading(f"Disaster: the databases of {names} are overwritten.")
         await asyncio.gather(*(self._overwrite(host) for host in victims))
         if not await self._is_unavailable(survivor):
-            raise StoryError(f"etcd on {survivor.name} still responds without its peers")
-        self.say(f"         The quorum is lost: etcd on {survivor.name} no longer answers.")
+            raise ScenarioError(f"etcd on {survivor.name} still responds without its peers")
+        self.print_line(f"         The quorum is lost: etcd on {survivor.name} no longer answers.")
 
     async def _overwrite(self, host: Host) -> None:
         db = self.cluster.site.on_host(host, f"{DATA}/member/snap/db")
@@ -131,30 +135,30 @@ class Story:
         for _ in range(20):
             try:
                 await asyncio.to_thread(self.cluster.member(host).revision)
-            except SilentError:
+            except MemberUnavailableError:
                 return True
             await asyncio.sleep(0.5)
         return False
 
     async def restore(self, *, by_hand: bool) -> None:
-        inventory, snapshot = show(self.cluster.inventory), show(self.snapshot)
+        inventory, snapshot = display_path(self.cluster.inventory), display_path(self.snapshot)
         arguments = ["-i", inventory, "--snapshot", snapshot]
-        self.chapter("The plan of a restore: what it would do, and what would be lost. A plan changes nothing.")
+        self.print_heading("The plan of a restore: what it would do, and what would be lost. A plan changes nothing.")
         await self.orchestrator("plan", *arguments)
         if by_hand:
             runbook = self.cluster.site.folder / "runbook.md"
-            await self.orchestrator("plan", *arguments, "--runbook", show(runbook), "--summary", "-q")
-            self.chapter(f"The restore, typed by hand from {show(runbook)}:")
-            await typist.type_all(self.cluster, runbook, self.environment())
+            await self.orchestrator("plan", *arguments, "--runbook", display_path(runbook), "--summary", "-q")
+            self.print_heading(f"The restore, typed by hand from {display_path(runbook)}:")
+            await runbook_operator.follow_runbook(self.cluster, runbook, self.environment())
             await self.orchestrator("status", "-i", inventory)
             await self.orchestrator("rollback", "-i", inventory, "--override", "old-quorum", "--dry-run", "-q")
         else:
-            self.chapter("The restore:")
+            self.print_heading("The restore:")
             await self.orchestrator("restore", *arguments, "--confirm", NAME)
 
     async def orchestrator(self, *arguments: str) -> None:
         """Print and run an orchestrator command as the user would type it."""
-        self.say(f"\n$ orchestrator {shlex.join(arguments)}\n")
+        self.print_line(f"\n$ orchestrator {shlex.join(arguments)}\n")
         argv = [sys.executable, "-m", "orchestrator", *arguments]
         process = await asyncio.create_subprocess_exec(*argv, env=self.environment())
         try:
@@ -163,7 +167,7 @@ class Story:
             await process.wait()  # the command received the same Ctrl-C and shuts down by itself
             raise
         if code != 0:
-            raise StoryError(f"orchestrator {arguments[0]} ended with {code}")
+            raise ScenarioError(f"orchestrator {arguments[0]} ended with {code}")
 
     def environment(self) -> Mapping[str, str]:
         """Return the user's environment, changed so that the orchestrator writes only inside the demo's directory."""
@@ -173,22 +177,24 @@ class Story:
         return {**inherited, **home, "PATH": path}
 
     async def prove(self, backed_up: dict[str, bytes]) -> None:
-        self.chapter("A check without the orchestrator: what each member stores.")
+        self.print_heading("A check without the orchestrator: what each member stores.")
         for host in self.cluster.masters:
             stored = await asyncio.to_thread(self.cluster.member(host).pairs, PREFIX)
             matching = sum(stored.get(key) == value for key, value in backed_up.items())
             extra = len(stored.keys() - backed_up.keys())
-            self.say(
+            self.print_line(
                 f"         {host.name}: {matching} of {len(backed_up)} ConfigMaps as in the backup, {extra} others"
             )
             if stored != backed_up:
-                raise StoryError(f"{host.name} does not store what the backup contains")
-        self.say(f"         The {LATER} later ones and the {LATER} changes are gone, as the plan announced.")
+                raise ScenarioError(f"{host.name} does not store what the backup contains")
+        self.print_line(
+            f"         The {WRITES_AFTER_BACKUP} later ones and the {WRITES_AFTER_BACKUP} changes are gone, as the plan announced."
+        )
 
-    def words(self) -> Mapping[str, object]:
+    def greeting_values(self) -> Mapping[str, object]:
         """Return the values for the placeholders in a shell's greeting."""
         cluster = self.cluster
-        known_hosts = show(cluster.ssh / "known_hosts")
+        known_hosts = display_path(cluster.ssh / "known_hosts")
         if " " in known_hosts:
             known_hosts = f'"{known_hosts}"'  # ssh splits the option's value at blanks
         return {
@@ -208,7 +214,7 @@ class Story:
         project, python = shlex.quote(str(HERE)), shlex.quote(sys.executable)
         script.write_text(f'#!/bin/sh\nPYTHONPATH={project} exec {python} -m orchestrator "$@"\n')
         script.chmod(0o755)
-        self.say(greeting.format(**self.words()))
+        self.print_line(greeting.format(**self.greeting_values()))
         shell = os.environ.get("SHELL", "/bin/sh")
         process = await asyncio.create_subprocess_exec(shell, env={**self.environment(), "PS1": "demo$ "})
         await process.wait()
@@ -224,12 +230,12 @@ def configmaps(prefix: str, count: int) -> dict[str, bytes]:
     }
 
 
-YOURSELF = """
+YOURSELF_GREETING = """
 The cluster is down, and the restore is yours. This shell is on the operator's laptop, until you leave it (exit).
 You have the address of one master, root@{address}, and a backup, {snapshot}. Begin with:
   orchestrator init root@{address}
 """
-KEPT = """
+KEEP_GREETING = """
 This shell is on the operator's laptop. The cluster runs until you leave the shell (exit). Try, for example:
   orchestrator check -i {inventory}
   orchestrator plan -i {inventory} --snapshot {snapshot} --override quorum-healthy -v
@@ -237,14 +243,14 @@ This shell is on the operator's laptop. The cluster runs until you leave the she
 """
 
 
-async def tell(arguments: argparse.Namespace) -> None:
-    kind: type[Namespaces] | type[Folders] = Folders if arguments.no_namespaces else Namespaces
+async def run_demo(arguments: argparse.Namespace) -> None:
+    kind: type[NamespaceSite] | type[DirectorySite] = DirectorySite if arguments.no_namespaces else NamespaceSite
     cluster = Cluster(kind(arguments.folder, hosts(kind.subnet)))
-    scenario = Story(cluster, arguments.keys)
+    scenario = DemoScenario(cluster, arguments.keys)
     try:
-        await scenario.tell(arguments)
+        await scenario.run(arguments)
         if arguments.keep:
-            await scenario.open_shell(KEPT)
+            await scenario.open_shell(KEEP_GREETING)
     finally:
         await cluster.switch_off()
 
@@ -260,10 +266,10 @@ def main() -> int:
     parser.add_argument("--keep", action="store_true")
     arguments = parser.parse_args()
     try:
-        asyncio.run(tell(arguments))
+        asyncio.run(run_demo(arguments))
     except KeyboardInterrupt:
         return 130
-    except (StoryError, NotUpError, SilentError, WrongAnswerError, asyncssh.Error, OSError) as error:
+    except (ScenarioError, NotUpError, MemberUnavailableError, UnexpectedOutputError, asyncssh.Error, OSError) as error:
         print(f"\nerror: {error}", file=sys.stderr)
         return 1
     return 0

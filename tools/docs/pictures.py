@@ -15,22 +15,22 @@ from pathlib import Path
 
 from rich.console import Console
 
-from orchestrator.adapters.journal import read_journal
+from orchestrator.adapters.runs.journal import read_journal
 from orchestrator.adapters.screen.live import LiveReporter
 from orchestrator.adapters.screen.plan_tables import print_plan
 from orchestrator.adapters.screen.run_tables import print_status
-from orchestrator.core.hosts.view import Claim
-from orchestrator.core.model.outcome import ActRecord, ActState
+from orchestrator.core.hosts.host_facts import Claim
+from orchestrator.core.model.outcome import ActionRecord, ActionState
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.report.outlook import outlook
 from orchestrator.core.runs.timeline import Event, moment, outage
-from orchestrator.errors import ours
+from orchestrator.errors import suggest_command
 from tests.support.browser import chromium
-from tests.support.screens import StillClock
+from tests.support.screens import ManualClock
 from tools.docs.markdown import ROOT
 
 PICTURES = ROOT / "docs" / "pictures"
-COLUMNS, MOST_BYTES = 100, 100_000
+COLUMNS, MAX_BYTES = 100, 100_000
 INVENTORY = "orchestrator.yml"
 LAPTOP, SNAPSHOT = "ana@laptop", "/home/ana/backup.db"
 """The screenshots show these instead of the machine and the path that the demo really used."""
@@ -53,10 +53,10 @@ def draw_status(plan: Plan, events: Sequence[Event]) -> None:
     first, now_s = events[:second], moment(str(events[second]["at_utc"]))
     first_event = first[0]
     claim = Claim(plan.run, str(first_event["attempt"]), LAPTOP, str(first_event["at_utc"]), None)
-    records: dict[str, list[ActRecord]] = {host.name: [] for host in plan.inventory.hosts}
+    records: dict[str, list[ActionRecord]] = {host.name: [] for host in plan.inventory.hosts}
     for event in (event for event in first if event["kind"] == "step-ended"):
         name, _, host = str(event["step"]).partition("/")
-        records[host].append(ActRecord(name, 1, ActState.ENDED, 0))
+        records[host].append(ActionRecord(name, 1, ActionState.ENDED, 0))
     claims = dict.fromkeys(plan.masters, claim)
     console = terminal()
     run_outlook = outlook(plan, records, claims, "", outage(plan, first), now_s)
@@ -69,7 +69,7 @@ def draw_live(plan: Plan, events: Sequence[Event]) -> None:
     phase = next(candidate for candidate in plan.phases if candidate.name == "start")
     titles = {step.id: step.title for step in phase.steps}
     begin = next(number for number, event in enumerate(events) if event.get("phase") == "start")
-    clock = StillClock(moment(str(events[begin - 1]["at_utc"])))
+    clock = ManualClock(moment(str(events[begin - 1]["at_utc"])))
     console = terminal()
     with LiveReporter(Console(file=io.StringIO(), width=COLUMNS), clock) as reporter:
         reporter.phase(phase.name, phase.title, plan.masters)
@@ -91,7 +91,7 @@ def draw(directory: Path) -> None:
     plan = plan.model_copy(update={"snapshot_path": SNAPSHOT})
     events = tuple(read_journal(directory))
     console = terminal()
-    next_command = ours("restore", "--snapshot", SNAPSHOT).line(INVENTORY)
+    next_command = suggest_command("restore", "--snapshot", SNAPSHOT).line(INVENTORY)
     print_plan(console, plan, brief=True, next_step=next_command)
     save(console, "plan", "plan --snapshot backup.db --summary")
     draw_status(plan, events)
@@ -108,9 +108,9 @@ def main(folders: Sequence[str]) -> int:
         (page,) = demo.glob("laptop/newcomer/state/orchestrator/*/*/report.html")
         draw(page.parent)
         shutil.rmtree(demo)
-    large = [path.name for path in PICTURES.iterdir() if path.stat().st_size > MOST_BYTES]
+    large = [path.name for path in PICTURES.iterdir() if path.stat().st_size > MAX_BYTES]
     if large:
-        print(f"error: larger than {MOST_BYTES} bytes: {', '.join(large)}", file=sys.stderr)
+        print(f"error: larger than {MAX_BYTES} bytes: {', '.join(large)}", file=sys.stderr)
     return len(large)
 
 

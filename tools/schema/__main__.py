@@ -13,8 +13,8 @@ import sys
 from collections.abc import Iterator
 from pathlib import Path
 
-from orchestrator.adapters.kubernetes_schema import TABLE, read_schema
-from orchestrator.etcd.objects import ObjectError
+from orchestrator.adapters.objects.kubernetes_schema import TABLE, read_schema
+from orchestrator.kubernetes.fields import ObjectError
 from tools.schema.go_types import Package, Types, read_package, short
 
 RELEASES = ("0.20.15", "0.22.17", "0.25.16", "0.28.15", "0.31.14", "0.34.5", "0.37.0")

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
-from orchestrator.core.text import duration, printable, size
+from orchestrator.core.text import format_duration, format_size, printable
 from orchestrator.ports import Clock
 
 ACTING, WAITING, ALREADY, FAILED = "acting", "waiting", "already", "failed"
@@ -29,12 +29,12 @@ class Move:
 
     def words(self, now_s: float) -> str:
         """Format the progress: `45% of 412.0 MiB, 98.1 MiB/s, 2s left`; rate and time only if they are known."""
-        words = f"{self.percent}% of {size(self.total_bytes)}"
+        words = f"{self.percent}% of {format_size(self.total_bytes)}"
         moved_bytes, seconds = self.done_bytes - self.first_bytes, now_s - self.first_at_s
         if moved_bytes <= 0 or seconds <= 0:
             return words
         rate = moved_bytes / seconds
-        return f"{words}, {size(rate)}/s, {duration((self.total_bytes - self.done_bytes) / rate)} left"
+        return f"{words}, {format_size(rate)}/s, {format_duration((self.total_bytes - self.done_bytes) / rate)} left"
 
 
 @dataclass(slots=True)

@@ -16,7 +16,7 @@ from orchestrator.adapters.screen.pieces import (
 )
 from orchestrator.core.model.finding import Finding, Severity
 from orchestrator.core.report.findings import CLUSTER, findings_footer, gathered, remedy_words
-from orchestrator.core.text import harmless, printable
+from orchestrator.core.text import printable, strip_controls
 from orchestrator.errors import OrchestratorError
 
 LEAST_FINDING = 70
@@ -61,7 +61,7 @@ def print_down(console: Console, down: Mapping[str, Sequence[str]]) -> None:
 
 def print_error(console: Console, error: OrchestratorError, following: str = "", log: str = "") -> None:
     """Print a failure: what, where and why, then the command that continues from here."""
-    first, *others = harmless(error.message).splitlines() or [""]
+    first, *others = strip_controls(error.message).splitlines() or [""]
     print_text(console, first, "error: ", "bold red")
     print_indented(console, others)
     print_down(console, error.down or {})

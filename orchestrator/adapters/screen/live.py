@@ -14,7 +14,7 @@ from rich.text import Text
 
 from orchestrator.adapters.screen.board import ACTING, ALREADY, FAILED, WAITING, Board, Line
 from orchestrator.core.model.step_name import PhaseName
-from orchestrator.core.text import duration, printable
+from orchestrator.core.text import format_duration, printable
 from orchestrator.ports import Clock
 
 REFRESHES_PER_S = 8
@@ -51,7 +51,7 @@ class LiveReporter:
         self._hide()
 
     @contextmanager
-    def aside(self) -> Iterator[None]:
+    def suspended(self) -> Iterator[None]:
         """Hide the display while the operator answers a question."""
         self._hide()
         try:
@@ -72,12 +72,12 @@ class LiveReporter:
     def step(self, host: str, step: str, state: str, detail: str = "") -> None:
         line = self._board.step(host, step, state, detail)
         if state == FAILED:
-            took = duration(line.took_s or 0)
+            took = format_duration(line.took_s or 0)
             self._print(Text(f"{host} {line.step} failed ({took}): {line.detail}", style=_STYLES[FAILED]))
         elif self._verbose and not line.under_way:
-            self._print(Text(f"{host} {line.step} {state} ({duration(line.took_s or 0)})", style="dim"))
+            self._print(Text(f"{host} {line.step} {state} ({format_duration(line.took_s or 0)})", style="dim"))
 
-    def moved(self, host: str, done_bytes: int, total_bytes: int) -> None:
+    def transfer_progress(self, host: str, done_bytes: int, total_bytes: int) -> None:
         self._board.moved(host, done_bytes, total_bytes)
         if self._board.name or done_bytes < total_bytes:
             self._show()
@@ -106,24 +106,24 @@ class LiveReporter:
         barrier = dict(board.barrier)
         for line in shown:
             reason = "" if line.under_way else barrier.pop(line.host, "")
-            elapsed = duration(line.elapsed_s(now_s)) if line.state else ""
+            elapsed = format_duration(line.elapsed_s(now_s)) if line.state else ""
             table.add_row(line.host, line.step, _words(line, reason, now_s), elapsed)
         for host, reason in list(barrier.items())[:LINES_OF_MANY]:
             table.add_row(host, "", Text(f"waiting: {reason}", style=_STYLES[WAITING]), "")
         return Group(self._heading(now_s), table, *_hidden_hosts(lines, shown))
 
     def _heading(self, now_s: float) -> Text:
-        total = duration(now_s - self._began_at_s)
+        total = format_duration(now_s - self._began_at_s)
         if not self._board.name:
             return Text(f"{total} since the start", style="dim")
         top = Text(no_wrap=True, overflow="ellipsis")
         top.append(self._board.heading, style="bold")
-        top.append(f"  {duration(self._board.elapsed_s)} of {total}  ", style="dim")
+        top.append(f"  {format_duration(self._board.elapsed_s)} of {total}  ", style="dim")
         return top.append(self._board.doing)
 
     def _close_phase(self, end: str) -> None:
         if self._board.name:
-            took = duration(self._board.elapsed_s)
+            took = format_duration(self._board.elapsed_s)
             self._print(Text(f"{self._board.heading} {end} ({took})", style="red" if end == "halted" else "green"))
 
     def _show(self) -> None:

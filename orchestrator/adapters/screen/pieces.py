@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 from rich.console import Console
 from rich.text import Text
 
-from orchestrator.core.text import harmless, printable
+from orchestrator.core.text import printable, strip_controls
 
 if TYPE_CHECKING:
     from orchestrator.core.report.plan import Lines
@@ -51,7 +51,7 @@ def print_lines(console: Console, lines: Iterable[str]) -> None:
 
 def print_indented(console: Console, lines: Iterable[str]) -> None:
     """Print lines whose blanks mean something. Only their author can say where a line ends."""
-    console.file.writelines(f"{harmless(line)}\n" for line in lines)  # rich would take a minute for a large diff
+    console.file.writelines(f"{strip_controls(line)}\n" for line in lines)  # rich would take a minute for a large diff
     console.file.flush()
 
 

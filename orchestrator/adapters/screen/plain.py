@@ -10,7 +10,7 @@ from typing import TextIO
 
 from orchestrator.adapters.screen.board import ACTING, ALREADY, WAITING, Board, Line, Move
 from orchestrator.core.model.step_name import PhaseName
-from orchestrator.core.text import duration, few, printable
+from orchestrator.core.text import format_duration, printable, truncate_list
 from orchestrator.ports import Clock
 
 HEARTBEAT_S, BEAT_S = 30.0, 1.0
@@ -47,7 +47,7 @@ class PlainReporter:
         self._over.set()
 
     @contextmanager
-    def aside(self) -> Iterator[None]:
+    def suspended(self) -> Iterator[None]:
         """Pause the heartbeat while the operator answers a question."""
         self._asking = True
         try:
@@ -74,9 +74,9 @@ class PlainReporter:
         elif state == ALREADY:
             self._print(f"{host} {line.step} already done")
         else:
-            self._print(_with_detail(f"{host} {line.step} {state} ({duration(line.took_s or 0)})", line.detail))
+            self._print(_with_detail(f"{host} {line.step} {state} ({format_duration(line.took_s or 0)})", line.detail))
 
-    def moved(self, host: str, done_bytes: int, total_bytes: int) -> None:
+    def transfer_progress(self, host: str, done_bytes: int, total_bytes: int) -> None:
         move = self._board.moved(host, done_bytes, total_bytes)
         now_s = self._clock.monotonic()
         if self._is_news(host, move, now_s):
@@ -99,12 +99,12 @@ class PlainReporter:
             return
         lines = [line for line in tuple(self._board.lines.values()) if line.under_way]
         lines.sort(key=lambda line: line.since_s)
-        for words in few([_still_words(line, now_s) for line in lines]):
+        for words in truncate_list([_still_words(line, now_s) for line in lines]):
             self._print(words)
         if self._board.name and not lines:
             reasons = "; ".join(f"{host}: {reason}" for host, reason in self._board.barrier.items())
             what = f"waiting: {reasons}" if reasons else "checking the hosts"
-            self._print(f"{self._board.heading} still {what} ({duration(self._board.elapsed_s)})")
+            self._print(f"{self._board.heading} still {what} ({format_duration(self._board.elapsed_s)})")
 
     def _beat(self) -> None:
         while not self._over.wait(BEAT_S):
@@ -134,7 +134,7 @@ class PlainReporter:
 
 def _still_words(line: Line, now_s: float) -> str:
     standing = line.move.words(now_s) if line.move else _with_detail(line.state, line.detail)
-    return _with_names(line, f"still {standing} ({duration(line.elapsed_s(now_s))})")
+    return _with_names(line, f"still {standing} ({format_duration(line.elapsed_s(now_s))})")
 
 
 def _with_names(line: Line, text: str) -> str:

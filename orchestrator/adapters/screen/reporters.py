@@ -1,14 +1,50 @@
-"""The choice of a command's reporter and consoles. Modules that a command does not need are not loaded."""
+"""The choice of a command's reporter and consoles. Modules that a command does not need are not loaded.
+
+The consoles that results and failures are printed on: they wrap only on a terminal.
+"""
 
 from __future__ import annotations
 
 import logging
+import re
 import sys
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, TextIO
 
-from orchestrator.adapters.screen.console import make_console
+if TYPE_CHECKING:
+    from rich.console import Console
+
+UNWRAPPED = 20_000
+"""The width of a console that is no terminal, in characters: a path or a hash in a log is never cut in two."""
+_BLANKS = re.compile(r" +((?:\x1b\[[0-9;]*m)*)(?=\n|$)")
+
+
+class _Trimmed:
+    """Writes to a stream without the blanks that fill the lines of a table."""
+
+    def __init__(self, stream: TextIO) -> None:
+        self._stream = stream
+
+    def write(self, text: str) -> int:
+        return self._stream.write(_BLANKS.sub(r"\1", text))
+
+    def __getattr__(self, name: str) -> object:
+        return getattr(self._stream, name)
+
+
+def make_console(stream: TextIO) -> Console:
+    """Return a console that prints texts literally: no markup, no emoji, no guessed highlights.
+
+    Only a terminal has a width. Elsewhere nothing is wrapped, whatever COLUMNS says.
+    """
+    from rich.console import Console
+
+    plain = {"markup": False, "emoji": False, "highlight": False}
+    if stream.isatty():
+        return Console(file=stream, **plain)  # type: ignore[arg-type]
+    return Console(file=_Trimmed(stream), width=UNWRAPPED, height=25, **plain)  # type: ignore[arg-type]
+
 
 if TYPE_CHECKING:
     from rich.console import Console
@@ -28,7 +64,7 @@ class QuietReporter:
         pass
 
     @contextmanager
-    def aside(self) -> Iterator[None]:
+    def suspended(self) -> Iterator[None]:
         """Do nothing: there is no display to hide."""
         yield
 
@@ -41,7 +77,7 @@ class QuietReporter:
     def step(self, host: str, step: str, state: str, detail: str = "") -> None:
         pass
 
-    def moved(self, host: str, done_bytes: int, total_bytes: int) -> None:
+    def transfer_progress(self, host: str, done_bytes: int, total_bytes: int) -> None:
         pass
 
     def waiting(self, phase: str, reasons: dict[str, str]) -> None:

@@ -21,7 +21,10 @@ from orchestrator.adapters.screen.pieces import (
     print_rows,
     print_text,
 )
-from orchestrator.core.hosts.view import Claim
+from orchestrator.core.backups.catalog import BackupMetadata
+from orchestrator.core.backups.consistency import SameContent
+from orchestrator.core.backups.host_files import Archived
+from orchestrator.core.hosts.host_facts import Claim
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.model.restored import Restored
 from orchestrator.core.proof.evidence import Evidence, StaleKind
@@ -30,18 +33,14 @@ from orchestrator.core.report import plan as render
 from orchestrator.core.report.backups import archive_lines, backup_lines
 from orchestrator.core.report.evidence import evidence_lines, member_rows, resource_rows, stale_lines
 from orchestrator.core.report.findings import by_words
-from orchestrator.core.report.outlook import Outlook
+from orchestrator.core.report.outlook import Outlook, event_line, holder_lines
 from orchestrator.core.report.result import result_lines
 from orchestrator.core.report.runs import left_lines, run_rows
-from orchestrator.core.report.status import event_line, holder_lines
 from orchestrator.core.runs.markers import Records
 from orchestrator.core.runs.past import RunHistory
 from orchestrator.core.runs.result import Result
 from orchestrator.core.runs.status import PhaseState, State, phase_states
-from orchestrator.core.snapshots.backups import BackupFacts
-from orchestrator.core.snapshots.consistency import SameContent
-from orchestrator.core.snapshots.host_files import Archived
-from orchestrator.core.text import few, listed, printable
+from orchestrator.core.text import join_names, printable, truncate_list
 
 _STATE_STYLES = {State.DONE: "green", State.RUNNING: "cyan", State.DOUBT: "bold red", State.LEFT: ""}
 
@@ -128,7 +127,7 @@ def print_runs(
     """Print a first line, the runs that the masters know, and the commands that still undo something."""
     console.print(Text(first, style="bold"))
     if silent:
-        print_text(console, listed(silent), "no answer: ")
+        print_text(console, join_names(silent), "no answer: ")
     if history.runs or history.unreadable:
         console.print()
         print_rows(console, run_rows(history, now_s))
@@ -158,7 +157,7 @@ def _hosts_by_state(plan: Plan, phase_state: PhaseState) -> Text:
     groups = [(state, hosts) for state, hosts in phase_state.hosts.items() if hosts]
     if len(groups) > 1 or (groups and groups[0][0] in (State.DOUBT, State.RUNNING)):
         text.append("; ".join(f"{state}: {render.hosts_words(plan, hosts)}" for state, hosts in groups))
-    for line in few(
+    for line in truncate_list(
         [
             f"{render.hosts_words(plan, hosts)}: {printable(reason)}"
             for reason, hosts in by_words(phase_state.reasons.items()).items()
@@ -171,7 +170,7 @@ def _hosts_by_state(plan: Plan, phase_state: PhaseState) -> Text:
 def print_backup(
     console: Console,
     path: str,
-    facts: BackupFacts,
+    facts: BackupMetadata,
     removed: Sequence[str],
     failed: Mapping[str, str],
     compared: SameContent | None = None,

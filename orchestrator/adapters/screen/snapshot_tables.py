@@ -1,4 +1,4 @@
-"""Draws the reports of `core/snapshots/inspection.py` on a console."""
+"""Draws the reports of `core/backups/inspection.py` on a console."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from rich.table import Table
 from rich.text import Text
 
 from orchestrator.adapters.screen.pieces import heading, print_labelled
-from orchestrator.core.snapshots.inspection import (
+from orchestrator.core.backups.inspection import (
     Inspection,
     etcd_lines,
     kubernetes_lines,

@@ -37,7 +37,7 @@ first, takes four. On an idle machine, sending a GiB costs 3.2 s of CPU instead 
 
 
 @dataclass(frozen=True, slots=True)
-class Patience:
+class Timeouts:
     """How long to wait for a host, in seconds.
 
     ``unanswered_s`` bounds the attempts to reconnect to a host that has answered before; ``join_s`` is how long one
@@ -54,7 +54,7 @@ class Patience:
     factor: float = 1.0
 
     @classmethod
-    def longer_by(cls, factor: float) -> Patience:
+    def longer_by(cls, factor: float) -> Timeouts:
         """Return the limits for slow hosts. The factor also applies to the limit of every command."""
         return cls(
             connect_timeout_s=factor * CONNECT_S,
@@ -82,10 +82,10 @@ def is_worth_retrying(error: BaseException) -> bool:
     return isinstance(error, NoAnswerError) and error.failure is Failure.UNREACHABLE
 
 
-class Line:
+class Connection:
     """The connection to one endpoint, through the line to its bastion."""
 
-    def __init__(self, endpoint: Endpoint, via: Line | None, patience: Patience) -> None:
+    def __init__(self, endpoint: Endpoint, via: Connection | None, patience: Timeouts) -> None:
         self.endpoint = endpoint
         self.host_key = ""
         self.public_key = ""
@@ -108,9 +108,9 @@ class Line:
         wait = wait_random_exponential(0.2, max=3)
         return AsyncRetrying(stop=stop, wait=wait, retry=retry_if_exception(is_worth_retrying), reraise=True)
 
-    def another(self) -> Line:
+    def another(self) -> Connection:
         """Return a line beside this one, for a host that allows few sessions on one connection."""
-        return Line(self.endpoint, self._via, self._patience)
+        return Connection(self.endpoint, self._via, self._patience)
 
     async def connection(self) -> asyncssh.SSHClientConnection:
         """Return the live connection, with one attempt to open it if there is none. Raises NoAnswerError."""

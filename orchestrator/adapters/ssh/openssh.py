@@ -19,7 +19,7 @@ from asyncssh.config import SSHClientConfig
 
 from orchestrator.adapters.ssh.config import from_words, read_config
 from orchestrator.core.timeouts import SSH_CONFIG_S
-from orchestrator.errors import UsageError, program
+from orchestrator.errors import UsageError, suggest_external
 
 log = logging.getLogger(__name__)
 
@@ -114,7 +114,7 @@ def _dump(argv: Sequence[str]) -> _Dump:
             raise UsageError(
                 f"`ssh -G {argv[-1]}` took longer than {SSH_CONFIG_S:g} s; a `Match exec` or the name lookup of"
                 " CanonicalizeHostname in the ssh_config hangs",
-                program("ssh", "-v", "-G", argv[-1]),
+                suggest_external("ssh", "-v", "-G", argv[-1]),
             ) from error
         except OSError as error:
             log.warning("cannot run %s, so the built-in parser reads the ssh_config: %s", argv[0], error)

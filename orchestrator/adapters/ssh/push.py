@@ -16,10 +16,10 @@ from orchestrator.adapters.ssh.connection import NoAnswerError
 from orchestrator.adapters.ssh.ready import Process
 from orchestrator.adapters.ssh.shell import Shell
 from orchestrator.adapters.ssh.streams import last_words
-from orchestrator.core.model.outcome import Ended, Outcome
+from orchestrator.core.model.outcome import ActionOutcome, ActionResult
 from orchestrator.core.runs.markers import Part, parse_part
 from orchestrator.core.timeouts import HASH_S
-from orchestrator.ports import HostError, Progress, Source
+from orchestrator.ports import HostReadError, Progress, PushSource
 
 log = logging.getLogger(__name__)
 
@@ -40,14 +40,14 @@ class Target:
 class Pusher:
     """One push to one host. If a try is cut, the next one resumes from the verified length."""
 
-    def __init__(self, shell: Shell, functions: str, source: Source, target: Target) -> None:
+    def __init__(self, shell: Shell, functions: str, source: PushSource, target: Target) -> None:
         self._shell = shell
         self._functions = functions
         self._source = source
         self._target = target
         self._tries = itertools.count(1)
 
-    async def push(self, progress: Progress | None) -> Outcome:
+    async def push(self, progress: Progress | None) -> ActionOutcome:
         """Push the file. Never raises for what a host does, neither the target nor the source's host."""
         try:
             if isinstance(self._source, BytesSource) and (text := self._source.short_text):
@@ -57,23 +57,25 @@ class Pusher:
                 if outcome is not None:
                     return outcome
         except NoAnswerError as error:
-            return Outcome(Ended.LOST, detail=error.detail)
-        except HostError as error:
-            return Outcome(Ended.FAILED, detail=str(error))
-        return Outcome(Ended.LOST, detail=f"the push of {self._target.path} was interrupted {MOST_TRIES} times")
+            return ActionOutcome(ActionResult.LOST, detail=error.detail)
+        except HostReadError as error:
+            return ActionOutcome(ActionResult.FAILED, detail=str(error))
+        return ActionOutcome(
+            ActionResult.LOST, detail=f"the push of {self._target.path} was interrupted {MOST_TRIES} times"
+        )
 
-    async def _store(self, text: str) -> Outcome:
+    async def _store(self, text: str) -> ActionOutcome:
         part = f"{self._target.path}.part.{self._target.attempt}"
         stored = await ask_host(self._shell, self._functions, "store", self._target, part, text)
-        assert isinstance(stored, Outcome)  # only `part` has another answer
+        assert isinstance(stored, ActionOutcome)  # only `part` has another answer
         return stored
 
-    async def _try(self, progress: Progress | None) -> Outcome | None:
+    async def _try(self, progress: Progress | None) -> ActionOutcome | None:
         """Try once; None if it was cut, or if an earlier part turned out to be wrong and was removed."""
         target = self._target
         part = f"{target.path}.part.{target.attempt}.{next(self._tries)}"
         have = await self._ask("part", part)
-        if isinstance(have, Outcome):
+        if isinstance(have, ActionOutcome):
             return have
         offset = await verified(self._source, have)
         try:
@@ -85,14 +87,14 @@ class Pusher:
             await self._ask("drop", part)
             return refused
         outcome = await self._ask("finish", part)
-        if isinstance(outcome, Part) or (outcome.ended is Ended.FAILED and offset):
+        if isinstance(outcome, Part) or (outcome.result is ActionResult.FAILED and offset):
             return None
         return outcome
 
-    async def _ask(self, function: str, part: str) -> Part | Outcome:
+    async def _ask(self, function: str, part: str) -> Part | ActionOutcome:
         return await ask_host(self._shell, self._functions, function, self._target, part)
 
-    async def _send(self, part: str, offset: int, progress: Progress | None) -> Outcome | None:
+    async def _send(self, part: str, offset: int, progress: Progress | None) -> ActionOutcome | None:
         """Stream the bytes from ``offset`` on; return an Outcome if the host could not take them.
 
         Raises NoAnswerError if the stream is cut.
@@ -128,7 +130,7 @@ class Pusher:
 
 async def ask_host(
     shell: Shell, functions: str, function: str, target: Target, part: str, *more: str
-) -> Part | Outcome:
+) -> Part | ActionOutcome:
     """Call `part`, `drop`, `finish`, `store` or `adopt`. Raises NoAnswerError."""
     place = (target.state, target.run, target.attempt, target.path, target.sha256, part, *more)
     output = await shell.call(functions, function, *place, timeout_s=HASH_S)
@@ -138,15 +140,15 @@ async def ask_host(
         return failed(output.exit_code, output.stderr)
 
 
-async def verified(source: Source, part: Part) -> int:
+async def verified(source: PushSource, part: Part) -> int:
     """Return how many of the arrived bytes can stay: all or none. Raises HostError."""
     if not 0 < part.size_bytes <= source.size_bytes:
         return 0
     return part.size_bytes if await source.sha256(part.size_bytes) == part.sha256 else 0
 
 
-def failed(exit_code: int | None, stderr: bytes) -> Outcome:
+def failed(exit_code: int | None, stderr: bytes) -> ActionOutcome:
     """Return the outcome of a host that could not take the file, with its own words."""
     said = stderr.decode("utf-8", "replace").strip()
     why = "the disk is full" if "No space left" in said else said or f"exit status {exit_code}"
-    return Outcome(Ended.FAILED, exit_code, log=said, detail=why)
+    return ActionOutcome(ActionResult.FAILED, exit_code, log=said, detail=why)

@@ -19,19 +19,19 @@ from dataclasses import dataclass, field, replace
 import asyncssh
 
 from orchestrator.adapters.ssh.command_text import WAITING, script_stdin
+from orchestrator.adapters.ssh.compression import Limit, Pace, packed
 from orchestrator.adapters.ssh.connection import NoAnswerError
-from orchestrator.adapters.ssh.packing import Limit, Pace, packed
 from orchestrator.adapters.ssh.push import Target, ask_host, failed
 from orchestrator.adapters.ssh.ready import Process
 from orchestrator.adapters.ssh.shell import Shell
 from orchestrator.adapters.ssh.streams import last_words, reports
-from orchestrator.core.model.outcome import Ended, Failure, Outcome, Output
+from orchestrator.core.model.outcome import ActionOutcome, ActionResult, Failure, Output
 from orchestrator.core.runs.markers import Part, fenced
-from orchestrator.core.text import whole_number
+from orchestrator.core.text import to_int
 from orchestrator.core.timeouts import MARK_S
 from orchestrator.core.transfer.chains import LAPTOP, Chain
 from orchestrator.core.transfer.relay import Link, Relay, is_public_key
-from orchestrator.ports import HostError, Load, Witness
+from orchestrator.ports import HostReadError, TransferJob, TransferObserver
 
 log = logging.getLogger(__name__)
 
@@ -59,8 +59,8 @@ class Carry:
     limit: Limit
     parts: Mapping[str, str]
     chain: Chain
-    load: Load
-    witness: Witness
+    load: TransferJob
+    witness: TransferObserver
     name: str
     _keys: dict[str, str] = field(default_factory=dict)
     _taking: dict[str, asyncio.Task[None]] = field(default_factory=dict)
@@ -124,7 +124,7 @@ class Carry:
     def _broken(self, giver: str, why: str, taker: str = "") -> bool:
         """Report that a giver failed. The host that waits for it is cut off after the bytes in flight have arrived."""
         taker = taker or self._next(giver)
-        self.witness.broken(giver, taker, why)
+        self.witness.on_link_failed(giver, taker, why)
         self._leave_behind(taker)
         return False
 
@@ -153,7 +153,7 @@ class Carry:
         log.info("%s: %s", host, said or "has ended")
         if "No space left" in said:
             await self._ask(host, "drop")
-            self.witness.arrived(host, failed(None, stderr))
+            self.witness.on_finished(host, failed(None, stderr))
 
     def _values_to_take(self, host: str) -> dict[str, object]:
         values: dict[str, object] = {"part": self.parts[host], "path": self.load.paths[host]}
@@ -174,15 +174,15 @@ class Carry:
                     self._listening.add(host)
                     self._ready[host].set()
                 case ["at", done]:
-                    done_bytes = whole_number(done)
+                    done_bytes = to_int(done)
                     if done_bytes > self.load.source.size_bytes:
                         self._broken(self._giver(host), "more arrives than the file has", host)
                         raise NoAnswerError(Failure.TOO_LONG, f"{host} reports {done_bytes} bytes")
-                    self.witness.moved(host, done_bytes)
+                    self.witness.on_progress(host, done_bytes)
                 case ["sum", sha256] if sha256 == self.load.sha256:
                     outcome = await self._ask(host, "adopt")
-                    if isinstance(outcome, Outcome):
-                        self.witness.arrived(host, outcome)
+                    if isinstance(outcome, ActionOutcome):
+                        self.witness.on_finished(host, outcome)
                 case ["sum", sha256]:  # cut or damaged: `part` will show which, and where to resume
                     log.info("%s: what has arrived so far has sha256 %s", host, sha256)
                 case ["gave", code, *why]:
@@ -190,7 +190,7 @@ class Carry:
                     if not handed_on:
                         self._broken(host, " ".join(why) or f"ssh ended with {code}")
                 case ["fenced", newer]:
-                    self.witness.arrived(host, Outcome(Ended.FENCED, detail=fenced(newer)))
+                    self.witness.on_finished(host, ActionOutcome(ActionResult.FENCED, detail=fenced(newer)))
         return handed_on
 
     # --- the bytes --------------------------------------------------------------------------------------
@@ -246,7 +246,7 @@ class Carry:
                 now_s = time.monotonic()
                 pace.sent(len(chunk), raw_bytes, now_s - began_s, now_s)
             process.stdin.write_eof()
-        except HostError as error:
+        except HostReadError as error:
             log.info("the source failed: %s", error)
             process.close()
         except (asyncssh.Error, OSError) as error:
@@ -264,7 +264,7 @@ class Carry:
     def _link(self, giver: str, taker: str) -> Link:
         return self.relay.link(giver, taker)
 
-    async def _ask(self, host: str, function: str) -> Part | Outcome:
+    async def _ask(self, host: str, function: str) -> Part | ActionOutcome:
         end = self.ends[host]()
         target = Target(end.state, end.run, self.load.attempt, self.load.paths[host], self.load.sha256)
         return await ask_host(end.shell, end.functions, function, target, self.parts[host])

@@ -18,11 +18,19 @@ from orchestrator.adapters.ssh.connection import NoAnswerError
 from orchestrator.adapters.ssh.shell import Shell
 from orchestrator.adapters.ssh.streams import PIECE_BYTES, last_words
 from orchestrator.core.inventory.inventory import Host
-from orchestrator.core.model.outcome import ANSWER_BYTES_MAX, Command, Ended, Failure, Outcome, Output, Settled
+from orchestrator.core.model.outcome import (
+    MAX_OUTPUT_BYTES,
+    ActionOutcome,
+    ActionResult,
+    Command,
+    Failure,
+    Output,
+    SettleResult,
+)
 from orchestrator.core.runs.markers import fenced, parse_acted, parse_settle
 from orchestrator.core.scripts import FUNCTIONS
 from orchestrator.core.timeouts import GRACE_S, SLACK_S
-from orchestrator.ports import HostError, Progress, Source
+from orchestrator.ports import HostReadError, Progress, PushSource
 
 if TYPE_CHECKING:
     from orchestrator.adapters.ssh.relay import End
@@ -47,7 +55,7 @@ class SshRemote:
     def name(self) -> str:
         return self._host.name
 
-    async def look(self, command: Command) -> Output:
+    async def query(self, command: Command) -> Output:
         began_s = time.monotonic()
         output = await self._look(self._stretched(command))
         result = output.failure or f"exit {output.exit_code}"  # never its values or its output: they may hold secrets
@@ -77,30 +85,33 @@ class SshRemote:
         is_hook = command.argv[0] == "env"
         return command if is_hook else replace(command, timeout_s=command.timeout_s * self._shell.patience.factor)
 
-    async def act(self, step: str, attempt: str, command: Command) -> Outcome:
-        return (await self.acts(attempt, ((step, command),)))[0]
+    async def run_action(self, step: str, attempt: str, command: Command) -> ActionOutcome:
+        return (await self.run_actions(attempt, ((step, command),)))[0]
 
-    async def acts(
-        self, attempt: str, acts: Sequence[tuple[str, Command]], look: Command | None = None
-    ) -> tuple[Outcome, ...]:
-        acts, look = [(step, self._stretched(command)) for step, command in acts], look and self._stretched(look)
+    async def run_actions(
+        self, attempt: str, actions: Sequence[tuple[str, Command]], query: Command | None = None
+    ) -> tuple[ActionOutcome, ...]:
+        actions, query = (
+            [(step, self._stretched(command)) for step, command in actions],
+            query and self._stretched(query),
+        )
         values: list[object] = [self._host.paths.state, self._bound_run(), attempt, self._wrapper]
-        for step, command in acts:
+        for step, command in actions:
             values += [step, math.ceil(command.timeout_s), int(command.leaves_daemon), run_text(command)]
-        give_up = time.monotonic() + sum(math.ceil(command.timeout_s) for _, command in acts) + GRACE_S
+        give_up = time.monotonic() + sum(math.ceil(command.timeout_s) for _, command in actions) + GRACE_S
         while time.monotonic() < give_up:
-            if ends := await self._join(values, look):
-                for (step, _), end in zip(acts, ends, strict=False):
-                    log.debug("%s: step %s: %s, exit %s", self.name, step, end.ended, end.exit_code)
+            if ends := await self._join(values, query):
+                for (step, _), end in zip(actions, ends, strict=False):
+                    log.debug("%s: step %s: %s, exit %s", self.name, step, end.result, end.exit_code)
                 return ends
-        steps = " and ".join(step for step, _ in acts)
+        steps = " and ".join(step for step, _ in actions)
         detail = f"{self.name}: {steps} did not end within {GRACE_S:g} s after its time limit"
-        return (Outcome(Ended.LOST, detail=detail),)
+        return (ActionOutcome(ActionResult.LOST, detail=detail),)
 
-    async def _join(self, values: Sequence[object], look: Command | None) -> tuple[Outcome, ...]:
+    async def _join(self, values: Sequence[object], look: Command | None) -> tuple[ActionOutcome, ...]:
         """Start the acts, or join them, and wait for a while. Return how they ended; empty if they have not by then."""
         if self._fenced_by:
-            return (Outcome(Ended.FENCED, detail=fenced(self._fenced_by)),)
+            return (ActionOutcome(ActionResult.FENCED, detail=fenced(self._fenced_by)),)
         join_s = self._shell.patience.join_s
         timeout_s = join_s + self._shell.patience.factor * SLACK_S + (look.timeout_s if look else 0)
         after = look_after_acts(look) if look else ""
@@ -110,25 +121,25 @@ class SshRemote:
         except NoAnswerError as error:
             if look:  # perhaps only the look has failed: whoever needs it asks for it again
                 return await self._join(values, None)
-            return (Outcome(Ended.LOST, detail=error.detail),)
+            return (ActionOutcome(ActionResult.LOST, detail=error.detail),)
         except ValueError as error:
-            return (Outcome(Ended.LOST, detail=f"{self.name}: {error}: {_stderr_text(output)}"),)
-        if ends and ends[-1].ended is Ended.FAILED and ends[-1].exit_code is None:
+            return (ActionOutcome(ActionResult.LOST, detail=f"{self.name}: {error}: {_stderr_text(output)}"),)
+        if ends and ends[-1].result is ActionResult.FAILED and ends[-1].exit_code is None:
             said = _stderr_text(output)
             return (*ends[:-1], replace(ends[-1], log=said, detail=f"{ends[-1].detail}: {said}"))
         return ends
 
     async def push(
-        self, source: Source, path: str, sha256: str, attempt: str, progress: Progress | None = None
-    ) -> Outcome:
+        self, source: PushSource, path: str, sha256: str, attempt: str, progress: Progress | None = None
+    ) -> ActionOutcome:
         from orchestrator.adapters.ssh.push import Pusher, Target  # most commands transfer nothing
 
         if self._fenced_by:
-            return Outcome(Ended.FENCED, detail=fenced(self._fenced_by))
+            return ActionOutcome(ActionResult.FENCED, detail=fenced(self._fenced_by))
         try:
             sha256 = sha256 or await source.sha256(source.size_bytes)
-        except HostError as error:
-            return Outcome(Ended.FAILED, detail=str(error))
+        except HostReadError as error:
+            return ActionOutcome(ActionResult.FAILED, detail=str(error))
         target = Target(self._host.paths.state, self._bound_run(), attempt, path, sha256)
         return await Pusher(self._shell, self._functions, source, target).push(progress)
 
@@ -138,23 +149,25 @@ class SshRemote:
 
         return End(self._shell, f"{self._functions}\n{self._relaying}", self._host.paths.state, self._bound_run())
 
-    async def read(self, path: str, most_bytes: int = ANSWER_BYTES_MAX) -> AsyncIterator[bytes]:
+    async def read(self, path: str, max_bytes: int = MAX_OUTPUT_BYTES) -> AsyncIterator[bytes]:
         try:
             async with self._shell.channel(call_line("exec", "cat", "--", path)) as process:
                 process.stdin.write_eof()
                 while chunk := await self._shell.unless_stalled(process.stdout.read(PIECE_BYTES)):
-                    most_bytes -= len(chunk)
-                    if most_bytes < 0:
-                        raise HostError(f"{self.name}: {path} is longer than expected: it is growing, or the host lies")
+                    max_bytes -= len(chunk)
+                    if max_bytes < 0:
+                        raise HostReadError(
+                            f"{self.name}: {path} is longer than expected: it is growing, or the host lies"
+                        )
                     yield chunk
                 stderr = await self._shell.unless_stalled(last_words(process))
                 exit_code = self._shell.exit_code(process)
         except (NoAnswerError, asyncssh.Error, OSError) as error:
-            raise HostError(f"{self.name}: cannot read {path}: {error}") from error
+            raise HostReadError(f"{self.name}: cannot read {path}: {error}") from error
         if exit_code:
-            raise HostError(f"{self.name}: cannot read {path}: {stderr.decode('utf-8', 'replace').strip()}")
+            raise HostReadError(f"{self.name}: cannot read {path}: {stderr.decode('utf-8', 'replace').strip()}")
 
-    async def settle(self, run: str, attempt: str, wait_s: float) -> Settled:
+    async def settle(self, run: str, attempt: str, wait_s: float) -> SettleResult:
         await self._stop_heartbeat()
         self._run, self._fenced_by = run, ""
         place = (self._host.paths.state, run, attempt)
@@ -163,16 +176,16 @@ class SshRemote:
             output = await self._shell.call(self._functions, "settle", *values, timeout_s=wait_s + SLACK_S)
             settled = parse_settle(output.text)
         except NoAnswerError as error:
-            return Settled(failure=error.failure, detail=error.detail)
+            return SettleResult(failure=error.failure, detail=error.detail)
         except ValueError as error:
-            return Settled(failure=Failure.UNREACHABLE, detail=f"{self.name}: {error}: {_stderr_text(output)}")
+            return SettleResult(failure=Failure.UNREACHABLE, detail=f"{self.name}: {error}: {_stderr_text(output)}")
         self._fenced_by = settled.fenced_by
         if settled.ok:
             self._shell.keep_ready()
             self._heartbeat = asyncio.create_task(self._beat(call_line("heartbeat", *place)))
         return settled
 
-    def get_ready(self) -> None:
+    def warm_up(self) -> None:
         self._shell.keep_ready()
 
     async def close(self) -> None:

@@ -16,7 +16,7 @@ from asyncssh.config import ConfigParseError, SSHClientConfig
 from orchestrator.adapters.ssh.openssh import Resolver, default_configs
 from orchestrator.core.inventory.inventory import Host, Inventory
 from orchestrator.core.inventory.login import Login, parse_login
-from orchestrator.errors import UsageError, program
+from orchestrator.errors import UsageError, suggest_external
 
 DEFAULT_PORT = 22
 SYSTEM_KNOWN_HOSTS = (Path("/etc/ssh/ssh_known_hosts"), Path("/etc/ssh/ssh_known_hosts2"))
@@ -126,7 +126,7 @@ def _proxy_jump(
     if len(seen) >= _MOST_JUMPS:
         raise UsageError(
             f"the ProxyJumps of the ssh_config form a circle: {' -> '.join(seen)}",
-            program("${EDITOR:-vi}", str(configs[0])),
+            suggest_external("${EDITOR:-vi}", str(configs[0])),
         )
     via: Endpoint | None = None
     for spec in map(str.strip, jumps.split(",")):

@@ -8,7 +8,7 @@ from collections.abc import Callable
 
 import asyncssh
 
-from orchestrator.adapters.ssh.connection import Line, NoAnswerError, Patience
+from orchestrator.adapters.ssh.connection import Connection, NoAnswerError, Timeouts
 from orchestrator.adapters.ssh.ready import Process
 from orchestrator.core.model.outcome import Failure
 
@@ -19,7 +19,7 @@ MOST_CONNECTIONS = 4
 class Sessions:
     """Starts commands. ``refused`` is called if sshd refuses a session: it should end sessions that only wait."""
 
-    def __init__(self, line: Line, patience: Patience, refused: Callable[[], None]) -> None:
+    def __init__(self, line: Connection, patience: Timeouts, refused: Callable[[], None]) -> None:
         self._first = line
         self._lines = [line]
         self._most = MOST_CONNECTIONS
@@ -53,7 +53,7 @@ class Sessions:
             else:
                 await asyncio.sleep(0.05)
 
-    async def _connection(self, line: Line) -> asyncssh.SSHClientConnection | None:
+    async def _connection(self, line: Connection) -> asyncssh.SSHClientConnection | None:
         """Return a line's connection; None if the host allows no more of them. Raises NoAnswerError for the first."""
         try:
             return await line.connection()

@@ -20,15 +20,15 @@ from orchestrator.adapters.ssh.command_text import (
     open_stdin,
     script_stdin,
 )
-from orchestrator.adapters.ssh.connection import Line, NoAnswerError, Patience, is_worth_retrying
+from orchestrator.adapters.ssh.connection import Connection, NoAnswerError, Timeouts, is_worth_retrying
 from orchestrator.adapters.ssh.passwords import WrongPasswordError
 from orchestrator.adapters.ssh.ready import Process, ReadyShells
 from orchestrator.adapters.ssh.sessions import Sessions
 from orchestrator.adapters.ssh.streams import PIECE_BYTES, WORDS_BYTES, TooLongError, last_words, read_marked
 from orchestrator.core.inventory.declared import Sudo
-from orchestrator.core.model.outcome import ANSWER_BYTES_MAX, Failure, Output
+from orchestrator.core.model.outcome import MAX_OUTPUT_BYTES, Failure, Output
 from orchestrator.core.timeouts import LOGIN_S
-from orchestrator.etcd.weight import TOO_HEAVY, WEIGHT_MAX, weight
+from orchestrator.parse_limit import TOO_HEAVY, WEIGHT_MAX, weight
 
 MOST_CHANNELS = 8
 READY = 3
@@ -76,7 +76,7 @@ class Become(Enum):
 class Shell:
     """Runs command lines on one host, over a line that is reopened when it breaks."""
 
-    def __init__(self, line: Line, patience: Patience, authenticate: Authenticate | None) -> None:
+    def __init__(self, line: Connection, patience: Timeouts, authenticate: Authenticate | None) -> None:
         self.line = line
         self.patience = patience
         self._authenticate = authenticate
@@ -215,7 +215,7 @@ class Shell:
         What stands before its mark is not its own. Without a mark it has not begun: that alone decides, for sudo also
         warns of things that do no harm, such as a host's name that does not resolve.
         """
-        streams = read_marked(process.stdout, file_bytes or ANSWER_BYTES_MAX), self._read_stderr(process, alive_s)
+        streams = read_marked(process.stdout, file_bytes or MAX_OUTPUT_BYTES), self._read_stderr(process, alive_s)
         (before, answer), (warned, errors) = await asyncio.gather(*streams)
         await process.wait_closed()
         if answer is None:
@@ -334,7 +334,7 @@ def send(process: Process, data: bytes) -> None:
 
 
 @contextlib.contextmanager
-def _errors_as_no_answer(line: Line) -> Iterator[None]:
+def _errors_as_no_answer(line: Connection) -> Iterator[None]:
     """Turn asyncssh's errors for a broken connection into NoAnswerError."""
     try:
         yield

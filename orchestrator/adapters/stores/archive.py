@@ -8,7 +8,7 @@ import tarfile
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
-from orchestrator.core.snapshots.host_files import ABOUT, About, HostFile, Kind, faults
+from orchestrator.core.backups.host_files import ABOUT, About, HostFile, Kind, faults
 from orchestrator.formats import load_stored, validate_stored
 
 _LABEL = "RHT.security.selinux"

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from orchestrator.adapters import age
-from orchestrator.errors import UsageError, program
-from orchestrator.etcd.meta import read_metas
+from orchestrator.adapters.stores import age
+from orchestrator.errors import UsageError, suggest_external
+from orchestrator.etcd.bbolt import read_metas
 
 STDIN = "-"
 GZIP, ZSTANDARD, BZIP2, XZ = b"\x1f\x8b", b"\x28\xb5\x2f\xfd", b"BZh", b"\xfd7zXZ\x00"
@@ -30,9 +30,11 @@ def refuse_missing(path: Path) -> None:
     """Raises UsageError if there is no such file, if it is a folder, or a device such as a terminal, which may never
     end."""
     if path.is_dir():
-        raise UsageError(f"{path} is a folder: name a file in it", program("orchestrator", "backup", "list", str(path)))
+        raise UsageError(
+            f"{path} is a folder: name a file in it", suggest_external("orchestrator", "backup", "list", str(path))
+        )
     if str(path) != STDIN and not path.exists():
-        raise UsageError(f"cannot read the snapshot {path}: no such file", program("ls", "-l", str(path)))
+        raise UsageError(f"cannot read the snapshot {path}: no such file", suggest_external("ls", "-l", str(path)))
     if Path("/dev/stdin" if str(path) == STDIN else path).is_char_device():
         raise UsageError(f"{path} is a device: name a file or a pipe")
 

@@ -15,8 +15,8 @@ import obstore
 from obstore.exceptions import GenericError, PreconditionError
 from obstore.store import ObjectStore, from_url
 
-from orchestrator.core.snapshots.locations import Objects
-from orchestrator.core.text import duration, printable, size
+from orchestrator.core.backups.locations import Objects
+from orchestrator.core.text import format_duration, format_size, printable
 
 if TYPE_CHECKING:
     from obstore import GetOptions
@@ -113,7 +113,7 @@ async def download(client: ObjectStore, key: str, limits: Limits) -> AsyncIterat
                 raise
             cause = cause_of(error)
         if (idle_s := time.monotonic() - moved_s) >= limits.give_up_s:
-            raise DownloadError(f"{cause}; nothing arrived for {duration(idle_s)}, after {size(done)}")
+            raise DownloadError(f"{cause}; nothing arrived for {format_duration(idle_s)}, after {format_size(done)}")
         await asyncio.sleep(limits.pause_s)
 
 

@@ -18,21 +18,21 @@ from obstore.store import ObjectStore
 
 from orchestrator.adapters.stores.object_client import Limits, cause_of, download, open_client
 from orchestrator.adapters.stores.read_back import WrongContentError, compare, unverified
-from orchestrator.core.snapshots.backups import (
+from orchestrator.core.backups.catalog import (
     FACTS_ENDING,
     MOST_FACTS_BYTES,
-    BackupFacts,
+    BackupMetadata,
     FileFacts,
-    Kept,
+    StoredBackup,
     belongs,
     beside,
     facts_text,
     files_of,
     kept,
 )
-from orchestrator.core.snapshots.checksums import CHECKSUM_ENDING, MOST_CHECKSUM_BYTES
-from orchestrator.core.snapshots.locations import Objects
-from orchestrator.errors import LoginError, OrchestratorError, UsageError, again
+from orchestrator.core.backups.checksums import CHECKSUM_ENDING, MOST_CHECKSUM_BYTES
+from orchestrator.core.backups.locations import Objects
+from orchestrator.errors import LoginError, OrchestratorError, UsageError, suggest_retry
 from orchestrator.etcd.snapshot import SnapshotFacts
 from orchestrator.ports import Progress
 
@@ -53,7 +53,7 @@ class ObjectFiles:
     """
 
     def __init__(self, place: Objects, limits: Limits | None = None) -> None:
-        self.link = str(place)
+        self.progress_label = str(place)
         self._place, self._limits = place, limits or Limits()
         with self._translated_errors(f"cannot use {place}"):
             self._store = open_client(place, self._limits.stalled_s, self._limits.pause_s)
@@ -66,14 +66,14 @@ class ObjectFiles:
     def _downloader(self) -> ObjectStore:
         return open_client(self._place, None, self._limits.pause_s)
 
-    async def keep(self, name: str, part: Path, facts: BackupFacts, progress: Progress) -> str:
+    async def store(self, name: str, part: Path, facts: BackupMetadata, progress: Progress) -> str:
         """Upload the object, then its facts: an object exists only when it is whole, and counts only with its facts."""
-        address = await self.add(f"{name}{facts.ending}", part, facts.file, progress)
+        address = await self.store_companion(f"{name}{facts.ending}", part, facts.file, progress)
         with self._translated_errors(f"{address} is stored and verified, but its metadata cannot be written"):
             await obstore.put_async(self._store, self._key(f"{name}{FACTS_ENDING}"), facts_text(facts).encode())
         return address
 
-    async def add(self, file: str, part: Path, facts: FileFacts | SnapshotFacts, progress: Progress) -> str:
+    async def store_companion(self, file: str, part: Path, facts: FileFacts | SnapshotFacts, progress: Progress) -> str:
         address, key = self._place.child(file), self._key(file)
         with self._translated_errors(f"cannot keep {address}"):
             await self._refuse_existing(key)
@@ -94,9 +94,9 @@ class ObjectFiles:
             await obstore.head_async(self._store, key)
         except FileNotFoundError:
             return
-        raise OrchestratorError(f"{self._place.scheme}://{self._place.bucket}/{key} already exists", again())
+        raise OrchestratorError(f"{self._place.scheme}://{self._place.bucket}/{key} already exists", suggest_retry())
 
-    async def backups(self, cluster: str = "") -> tuple[Kept, ...]:
+    async def list_backups(self, cluster: str = "") -> tuple[StoredBackup, ...]:
         found = []
         with self._translated_errors(f"cannot list the backups in {self._place}"):
             async for page in obstore.list(self._store, self._place.key or None):
@@ -129,7 +129,7 @@ class ObjectFiles:
             async for piece in self._read(self._place.key):
                 yield piece
 
-    async def facts(self) -> bytes:
+    async def read_metadata(self) -> bytes:
         """Return the facts beside the single object that the place names; empty if they cannot be read."""
         if key := beside(self._place.key):
             with contextlib.suppress(BaseError, OSError):
@@ -164,7 +164,7 @@ class ObjectFiles:
         except (BaseError, OSError) as error:
             if _METADATA in str(error):  # the last resort of the library, which finds no credentials elsewhere
                 raise LoginError(f"{what}: no credentials in the environment; {_HOW}") from error
-            raise OrchestratorError(f"{what}: {cause_of(error)}", again()) from error
+            raise OrchestratorError(f"{what}: {cause_of(error)}", suggest_retry()) from error
 
 
 async def _pieces(part: Path, progress: Progress) -> AsyncIterator[bytes]:

@@ -16,7 +16,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import IO, Any, cast
 
-from orchestrator.adapters import age
+from orchestrator.adapters.stores import age
 from orchestrator.adapters.stores.first_bytes import (
     BZIP2,
     GZIP,
@@ -30,9 +30,9 @@ from orchestrator.adapters.stores.first_bytes import (
 )
 from orchestrator.adapters.stores.spool import private_file, refused
 from orchestrator.adapters.zstandard import zstd
-from orchestrator.core.snapshots.backups import FileFacts, PackedFile
+from orchestrator.core.backups.catalog import FileFacts, PackedFile
 from orchestrator.errors import UsageError
-from orchestrator.etcd.meta import read_metas
+from orchestrator.etcd.bbolt import read_metas
 
 _COMPRESSIONS: dict[bytes, Callable[[Any], Any]] = {
     GZIP: lambda file: gzip.GzipFile(fileobj=file, mode="rb"),

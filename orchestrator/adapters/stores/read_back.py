@@ -5,9 +5,9 @@ from __future__ import annotations
 import hashlib
 from collections.abc import AsyncIterator
 
-from orchestrator.core.snapshots.backups import FileFacts
-from orchestrator.core.snapshots.locations import Objects, Sftp
-from orchestrator.errors import OrchestratorError, again
+from orchestrator.core.backups.catalog import FileFacts
+from orchestrator.core.backups.locations import Objects, Sftp
+from orchestrator.errors import OrchestratorError, suggest_retry
 from orchestrator.etcd.snapshot import SnapshotFacts
 
 
@@ -22,7 +22,9 @@ async def compare(pieces: AsyncIterator[bytes], sent: FileFacts | SnapshotFacts,
         digest.update(piece)
         done += len(piece)
     if (done, digest.hexdigest()) != (sent.size_bytes, sent.sha256):
-        raise WrongContentError(f"{place}: the stored file differs from the sent one: wrong size or sha256", again())
+        raise WrongContentError(
+            f"{place}: the stored file differs from the sent one: wrong size or sha256", suggest_retry()
+        )
 
 
 def unverified(address: str, sent: FileFacts | SnapshotFacts, cause: str) -> OrchestratorError:
@@ -30,5 +32,5 @@ def unverified(address: str, sent: FileFacts | SnapshotFacts, cause: str) -> Orc
     return OrchestratorError(
         f"{address} was uploaded, but cannot be read back: {cause}; "
         f"it is kept, but does not count as a backup; its sha256 must be {sent.sha256}",
-        again(),
+        suggest_retry(),
     )

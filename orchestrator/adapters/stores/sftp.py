@@ -14,25 +14,32 @@ from pathlib import Path
 
 import asyncssh
 
-from orchestrator.adapters.ssh.connection import Line, NoAnswerError, Patience
+from orchestrator.adapters.ssh.connection import Connection, NoAnswerError, Timeouts
 from orchestrator.adapters.ssh.route import Endpoint, named
 from orchestrator.adapters.stores.read_back import WrongContentError, compare, unverified
-from orchestrator.core.model.outcome import Failure
-from orchestrator.core.snapshots.backups import (
+from orchestrator.core.backups.catalog import (
     FACTS_ENDING,
     MOST_FACTS_BYTES,
-    BackupFacts,
+    BackupMetadata,
     FileFacts,
-    Kept,
+    StoredBackup,
     belongs,
     beside,
     facts_text,
     files_of,
     kept,
 )
-from orchestrator.core.snapshots.checksums import CHECKSUM_ENDING, MOST_CHECKSUM_BYTES
-from orchestrator.core.snapshots.locations import Sftp
-from orchestrator.errors import LoginError, OrchestratorError, UnreachableError, UsageError, again, program
+from orchestrator.core.backups.checksums import CHECKSUM_ENDING, MOST_CHECKSUM_BYTES
+from orchestrator.core.backups.locations import Sftp
+from orchestrator.core.model.outcome import Failure
+from orchestrator.errors import (
+    LoginError,
+    OrchestratorError,
+    UnreachableError,
+    UsageError,
+    suggest_external,
+    suggest_retry,
+)
 from orchestrator.etcd.snapshot import SnapshotFacts
 from orchestrator.ports import Progress
 
@@ -50,15 +57,17 @@ async def open_sftp(place: Sftp) -> AsyncIterator[SftpFiles]:
             client = await stack.enter_async_context(await (await line.connection()).start_sftp_client())
         except NoAnswerError as error:
             kind = LoginError if error.failure is Failure.LOGIN else UnreachableError
-            raise kind(error.detail, program("sftp", place.login)) from error
+            raise kind(error.detail, suggest_external("sftp", place.login)) from error
         except (asyncssh.Error, OSError) as error:
-            raise UnreachableError(f"{place}: SFTP is not available: {error}", program("sftp", place.login)) from error
+            raise UnreachableError(
+                f"{place}: SFTP is not available: {error}", suggest_external("sftp", place.login)
+            ) from error
         yield SftpFiles(client, place)
 
 
-def _line(endpoint: Endpoint, stack: contextlib.AsyncExitStack) -> Line:
+def _line(endpoint: Endpoint, stack: contextlib.AsyncExitStack) -> Connection:
     """Open a line so that a bastion is closed after the lines through it."""
-    line = Line(endpoint, _line(endpoint.via, stack) if endpoint.via else None, Patience())
+    line = Connection(endpoint, _line(endpoint.via, stack) if endpoint.via else None, Timeouts())
     stack.push_async_callback(line.close)
     return line
 
@@ -67,15 +76,15 @@ class SftpFiles:
     """Implements ``ports.BackupStore`` for a folder, and ``ports.StoredSnapshot`` for a single file."""
 
     def __init__(self, client: asyncssh.SFTPClient, place: Sftp) -> None:
-        self.link = str(place)
+        self.progress_label = str(place)
         self._client = client
         self._place = place
         self._folder = place.path.removeprefix("~/") or "."  # a relative path starts at the home folder
 
-    async def keep(self, name: str, part: Path, facts: BackupFacts, progress: Progress) -> str:
+    async def store(self, name: str, part: Path, facts: BackupMetadata, progress: Progress) -> str:
         return await self._keep(name, f"{name}{facts.ending}", part, facts.file, progress, facts)
 
-    async def add(self, file: str, part: Path, facts: FileFacts, progress: Progress) -> str:
+    async def store_companion(self, file: str, part: Path, facts: FileFacts, progress: Progress) -> str:
         return await self._keep(file, file, part, facts, progress)
 
     async def _keep(
@@ -85,13 +94,13 @@ class SftpFiles:
         part: Path,
         sent: FileFacts | SnapshotFacts,
         progress: Progress,
-        facts: BackupFacts | None = None,
+        facts: BackupMetadata | None = None,
     ) -> str:
         path, arriving = self._path(file_name), self._path(f"{name}.part")
         with self._translated_errors(f"{self._place}: cannot keep {file_name}"):
             await self._make_folder()
             if await self._client.exists(path):
-                raise OrchestratorError(f"{self._place.child(file_name)} already exists", again())
+                raise OrchestratorError(f"{self._place.child(file_name)} already exists", suggest_retry())
             private = asyncssh.SFTPAttrs(permissions=0o600)
             file = await self._client.open(arriving, "xb", attrs=private)  # never touches another process's part file
             try:
@@ -131,7 +140,7 @@ class SftpFiles:
                     progress(done)
             await _flush(file)
 
-    async def _put_facts(self, name: str, facts: BackupFacts) -> None:
+    async def _put_facts(self, name: str, facts: BackupMetadata) -> None:
         path = self._path(f"{name}{FACTS_ENDING}")
         async with self._client.open(path, "wb", attrs=asyncssh.SFTPAttrs(permissions=0o600)) as file:
             await file.write(facts_text(facts).encode())
@@ -141,7 +150,7 @@ class SftpFiles:
         """Rename without overwriting another file: SFTP's own rename refuses that."""
         await self._client.rename(old, new)
 
-    async def backups(self, cluster: str = "") -> tuple[Kept, ...]:
+    async def list_backups(self, cluster: str = "") -> tuple[StoredBackup, ...]:
         found = []
         with self._translated_errors(f"{self._place}: cannot list the backups"):
             for entry in await self._client.readdir(self._folder):
@@ -185,7 +194,7 @@ class SftpFiles:
                 assert isinstance(piece, bytes)
                 yield piece
 
-    async def facts(self) -> bytes:
+    async def read_metadata(self) -> bytes:
         """Return the facts beside the single file that the place names; empty if they cannot be read."""
         if path := beside(self._folder):
             with contextlib.suppress(asyncssh.Error, OSError):
@@ -217,9 +226,9 @@ class SftpFiles:
         try:
             yield
         except asyncssh.SFTPNoSuchFile as error:
-            raise UsageError(f"{what}: {error.reason}", program("sftp", self._place.login)) from error
+            raise UsageError(f"{what}: {error.reason}", suggest_external("sftp", self._place.login)) from error
         except (asyncssh.Error, OSError) as error:
-            raise OrchestratorError(f"{what}: {error}", again()) from error
+            raise OrchestratorError(f"{what}: {error}", suggest_retry()) from error
 
 
 async def _flush(file: asyncssh.SFTPClientFile) -> None:

@@ -14,8 +14,8 @@ from collections.abc import AsyncIterator, Callable, Iterator
 from pathlib import Path
 from typing import BinaryIO
 
-from orchestrator.core.text import size
-from orchestrator.errors import OrchestratorError, UsageError, again, program
+from orchestrator.core.text import format_size
+from orchestrator.errors import OrchestratorError, UsageError, suggest_external, suggest_retry
 
 _PREFIX = "spool-"
 _SWEEPER = 'read -r _ || command -p rm -rf -- "$1"'
@@ -49,7 +49,11 @@ class Spool:
     def why_no_room(self, size_bytes: int) -> str:
         """Say why a file of that size does not fit; empty if it does."""
         free = self.free_bytes()
-        return f"it has {size(size_bytes)}, but {self.path} has {size(free)} free" if size_bytes > free else ""
+        return (
+            f"it has {format_size(size_bytes)}, but {self.path} has {format_size(free)} free"
+            if size_bytes > free
+            else ""
+        )
 
     async def receive(
         self, name: str, chunks: AsyncIterator[bytes], moved: Callable[[int], None], most_bytes: int | None = None
@@ -64,7 +68,7 @@ class Spool:
                     done += len(chunk)
                     if most_bytes is not None and done > most_bytes:
                         raise OrchestratorError(
-                            f"{name} is longer than its announced size, {most_bytes} bytes", again()
+                            f"{name} is longer than its announced size, {most_bytes} bytes", suggest_retry()
                         )
                     file.write(chunk)
                     digest.update(chunk)
@@ -111,7 +115,7 @@ def _refuse_others(folder: Path) -> None:
     if not stat.S_ISDIR(found.st_mode) or found.st_uid != os.geteuid() or found.st_mode & 0o022:
         raise UsageError(
             f"{folder} can be changed by other users: set TMPDIR to a folder of your own",
-            program("ls", "-ld", str(folder)),
+            suggest_external("ls", "-ld", str(folder)),
         )
 
 

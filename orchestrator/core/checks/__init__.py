@@ -25,7 +25,7 @@ from orchestrator.core.checks.quorum import quorum
 from orchestrator.core.checks.snapshot import nodes_fit, snapshot_fits
 from orchestrator.core.checks.trust import certificates, expiry, trust_is_shared
 from orchestrator.core.checks.volume import WAL_BYTES, data_volume, room
-from orchestrator.core.hosts.view import MasterView
+from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.finding import Finding, Severity, in_order, overridden
 
@@ -38,7 +38,7 @@ __all__ = ["AIDED", "NEEDED_TOOLS", "WAL_BYTES", "Method", "blockers", "check_al
 def check_all(
     inventory: Inventory,
     snapshot: SnapshotFacts | None,
-    views: Mapping[str, MasterView],
+    views: Mapping[str, HostFacts],
     overrides: frozenset[str],
     method: Method = AIDED,
 ) -> tuple[Finding, ...]:
@@ -63,7 +63,7 @@ def blockers(findings: Iterable[Finding]) -> tuple[Finding, ...]:
 
 
 def _of_hosts(
-    inventory: Inventory, snapshot: SnapshotFacts | None, views: Mapping[str, MasterView], method: Method
+    inventory: Inventory, snapshot: SnapshotFacts | None, views: Mapping[str, HostFacts], method: Method
 ) -> Iterator[Finding]:
     """Findings that concern one host each."""
     for host in inventory.masters:
@@ -94,7 +94,7 @@ def _of_hosts(
             yield from node(host, views[host.name])
 
 
-def _of_all(inventory: Inventory, snapshot: SnapshotFacts | None, views: Mapping[str, MasterView]) -> Iterator[Finding]:
+def _of_all(inventory: Inventory, snapshot: SnapshotFacts | None, views: Mapping[str, HostFacts]) -> Iterator[Finding]:
     """Findings from comparing hosts with each other, with the inventory and with the snapshot."""
     masters = [(host, views[host.name]) for host in inventory.masters if host.name in views]
     yield from left_out(inventory, views)
@@ -109,7 +109,7 @@ def _of_all(inventory: Inventory, snapshot: SnapshotFacts | None, views: Mapping
     yield from expiry(control)
     yield from live_alarms({host.name: view for host, view in masters})
     yield from split_cluster({host.name: view for host, view in masters})
-    yield from check_encryption(snapshot, {name: view for name, view in control.items() if view.api.is_there})
+    yield from check_encryption(snapshot, {name: view for name, view in control.items() if view.api.is_installed})
     if snapshot:
         yield from snapshot_fits(snapshot, masters)
         yield from nodes_fit(snapshot, [(host, views[host.name]) for host in inventory.hosts if host.name in views])

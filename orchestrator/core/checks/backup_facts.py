@@ -4,17 +4,17 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
-from orchestrator.core.hosts.view import MasterView
+from orchestrator.core.backups.catalog import BackupMetadata, ScheduledFacts, read_facts
+from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.finding import Finding, block, warn
-from orchestrator.core.snapshots.backups import BackupFacts, ScheduledFacts, read_facts
 from orchestrator.core.text import printable
 from orchestrator.etcd.snapshot import SnapshotFacts
 from orchestrator.formats import FormatError
 
 
 def check_metadata(
-    text: bytes, snapshot: SnapshotFacts, inventory: Inventory, views: Mapping[str, MasterView]
+    text: bytes, snapshot: SnapshotFacts, inventory: Inventory, views: Mapping[str, HostFacts]
 ) -> Iterator[Finding]:
     """Compare the cluster with the facts file beside the snapshot, or report why that is not possible."""
     try:
@@ -27,7 +27,10 @@ def check_metadata(
 
 
 def changed_since(
-    facts: BackupFacts | ScheduledFacts, snapshot: SnapshotFacts, inventory: Inventory, views: Mapping[str, MasterView]
+    facts: BackupMetadata | ScheduledFacts,
+    snapshot: SnapshotFacts,
+    inventory: Inventory,
+    views: Mapping[str, HostFacts],
 ) -> Iterator[Finding]:
     """Findings for what differs from the facts in the file next to the snapshot.
 

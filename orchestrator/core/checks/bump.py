@@ -12,11 +12,11 @@ from typing import TYPE_CHECKING
 
 from orchestrator.core.checks.options import Method
 from orchestrator.core.hosts.etcd_tools import best_tool, can_bump
-from orchestrator.core.hosts.view import MasterView
+from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.declared import Restart
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.finding import Finding, block, warn
-from orchestrator.core.text import listed
+from orchestrator.core.text import join_names
 
 if TYPE_CHECKING:
     from orchestrator.etcd.details import Bump
@@ -31,7 +31,7 @@ REVISION_MAX = 10**15
 _BRING = "bring an etcdutl of 3.5.10, 3.6.0 or newer: --etcdutl FILE"
 
 
-def bump_amount(inventory: Inventory, views: Mapping[str, MasterView], method: Method, snapshot: SnapshotFacts) -> int:
+def bump_amount(inventory: Inventory, views: Mapping[str, HostFacts], method: Method, snapshot: SnapshotFacts) -> int:
     """The revisions to add on every master; 0 if one of them cannot, for all must be equal.
 
     The same snapshot may have been restored with a bump before. So the automatic amount grows until it is at least
@@ -47,7 +47,7 @@ def bump_amount(inventory: Inventory, views: Mapping[str, MasterView], method: M
     return AUTO_REVISIONS * (1 + (ahead + AUTO_REVISIONS // 2) // AUTO_REVISIONS)
 
 
-def why_stale(planned: Bump | None, inventory: Inventory, views: Mapping[str, MasterView], method: Method) -> str:
+def why_stale(planned: Bump | None, inventory: Inventory, views: Mapping[str, HostFacts], method: Method) -> str:
     """Why a saved plan's bump is no longer right; empty if it is."""
     if planned is None:
         return ""
@@ -57,14 +57,14 @@ def why_stale(planned: Bump | None, inventory: Inventory, views: Mapping[str, Ma
     return f"clients have seen revision {seen}, past the bump" if seen >= planned.revision else ""
 
 
-def seen_revision(views: Mapping[str, MasterView]) -> int:
+def seen_revision(views: Mapping[str, HostFacts]) -> int:
     """The newest revision that clients are known to have seen: a live member's, or that of an earlier run's bump."""
     told = (revision for view in views.values() for revision in (view.member.revision, view.markers.bumped_to))
     return max((revision for revision in told if revision < REVISION_MAX), default=0)
 
 
 def bump(
-    inventory: Inventory, views: Mapping[str, MasterView], method: Method, snapshot: SnapshotFacts | None
+    inventory: Inventory, views: Mapping[str, HostFacts], method: Method, snapshot: SnapshotFacts | None
 ) -> Iterator[Finding]:
     """What keeps a restore from raising the revision past the live one, unless the operator does not want that."""
     policy = inventory.policies.bump_revision
@@ -89,7 +89,7 @@ def bump(
         yield block("low-bump", "", f"{text}have seen {seen}: revisions would go back", remedy)
 
 
-def blind_pods(inventory: Inventory, views: Mapping[str, MasterView], method: Method) -> Iterator[Finding]:
+def blind_pods(inventory: Inventory, views: Mapping[str, HostFacts], method: Method) -> Iterator[Finding]:
     """Containers on workers that live on with their old watches, because neither a bump nor the restart ends them."""
     restart = inventory.policies.workers.restart
     restores_nothing = method.brings_tool and method.tool is None
@@ -106,17 +106,17 @@ def blind_pods(inventory: Inventory, views: Mapping[str, MasterView], method: Me
         kubelets = "kubelet, " if restart is Restart.NONE else ""
         text = (
             f"the restore does not raise the revision, and workers.restart: {restart} leaves containers running on "
-            f"{listed([host.name for host in left])}: {kubelets}kube-proxy, the network plugin and operators there "
+            f"{join_names([host.name for host in left])}: {kubelets}kube-proxy, the network plugin and operators there "
             "keep old watches and miss changes, without an error"
         )
         yield warn("blind-pods", "", text, "set policies.workers.restart to pods or reboot")
 
 
-def _is_able(inventory: Inventory, views: Mapping[str, MasterView], method: Method) -> bool:
+def _is_able(inventory: Inventory, views: Mapping[str, HostFacts], method: Method) -> bool:
     return method.strategy == "manual" and not _unable(inventory, views, method)
 
 
-def _unable(inventory: Inventory, views: Mapping[str, MasterView], method: Method) -> dict[str, str]:
+def _unable(inventory: Inventory, views: Mapping[str, HostFacts], method: Method) -> dict[str, str]:
     """The tools without a bump, by master."""
     found = {}
     for host in inventory.masters:

@@ -6,11 +6,11 @@ import ipaddress
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING
 
+from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.network import is_address, is_loopback
-from orchestrator.core.hosts.view import MasterView
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.finding import Finding, block, warn
-from orchestrator.core.text import listed
+from orchestrator.core.text import join_names
 
 if TYPE_CHECKING:
     from orchestrator.etcd.snapshot import SnapshotFacts
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 _GOES_ON = "it would serve the objects that it remembers, and write them into the restored etcd"
 
 
-def clients(inventory: Inventory, snapshot: SnapshotFacts | None, views: Mapping[str, MasterView]) -> Iterator[Finding]:
+def clients(inventory: Inventory, snapshot: SnapshotFacts | None, views: Mapping[str, HostFacts]) -> Iterator[Finding]:
     """Blocks if an API server that no host of the inventory runs uses the cluster now. Warns of other clients, and of
     API servers without a connection: they may run, or be gone."""
     known = _addresses(inventory, views)
@@ -37,11 +37,11 @@ def clients(inventory: Inventory, snapshot: SnapshotFacts | None, views: Mapping
         yield warn("old-api-server", "", what, remedy)
     for name, member in live.items():
         if others := _strangers(member.clients, known | set(serving)):
-            what = f"other machines are connected to its etcd: {listed(others)}; a restore does not stop them"
+            what = f"other machines are connected to its etcd: {join_names(others)}; a restore does not stop them"
             yield warn("other-clients", name, what, "find out what runs there, and restart it after the restore")
 
 
-def _addresses(inventory: Inventory, views: Mapping[str, MasterView]) -> set[str]:
+def _addresses(inventory: Inventory, views: Mapping[str, HostFacts]) -> set[str]:
     """All addresses of the inventory's hosts, each in its usual form."""
     found = {host.address for host in inventory.hosts}.union(*(view.machine.own_addresses for view in views.values()))
     return {str(ipaddress.ip_address(address)) for address in found if is_address(address)}

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 
 from orchestrator.core.checks.options import Method
+from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.network import is_loopback, name_of, needs_resolving, peer_address, peer_addresses
-from orchestrator.core.hosts.view import MasterView
 from orchestrator.core.inventory.inventory import Host, Inventory
 from orchestrator.core.model.finding import Finding, block, unchecked, warn
 
@@ -46,7 +46,7 @@ def enough_masters(inventory: Inventory, method: Method) -> Iterator[Finding]:
     yield block("left-out", "", f"{left} of {left + gone} masters remain, which is not a quorum", remedy)
 
 
-def left_out(inventory: Inventory, views: Mapping[str, MasterView]) -> Iterator[Finding]:
+def left_out(inventory: Inventory, views: Mapping[str, HostFacts]) -> Iterator[Finding]:
     """Blocks if a master that is left out is not lost."""
     for host in inventory.left_out:
         view = views.get(host.name)
@@ -63,7 +63,7 @@ def left_out(inventory: Inventory, views: Mapping[str, MasterView]) -> Iterator[
             yield unchecked("left-out", host.name, what, "make sure that its old data can never start again")
 
 
-def addresses_fit(inventory: Inventory, views: Mapping[str, MasterView]) -> Iterator[Finding]:
+def addresses_fit(inventory: Inventory, views: Mapping[str, HostFacts]) -> Iterator[Finding]:
     """Blocks if a peer URL resolves to another host than the one that declares it, or to none that is known."""
     masters = {host.name: host for host in inventory.masters}
     for name, view in views.items():
@@ -98,7 +98,7 @@ def addresses_fit(inventory: Inventory, views: Mapping[str, MasterView]) -> Iter
                 )
 
 
-def clients_answered(masters: Iterable[tuple[Host, MasterView]]) -> Iterator[Finding]:
+def clients_answered(masters: Iterable[tuple[Host, HostFacts]]) -> Iterator[Finding]:
     """Findings for members that answer on the peer port only: they do not show whether there is a quorum."""
     for host, view in masters:
         if view.member.live and not view.member.live.answers_clients:

@@ -6,11 +6,11 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
 from orchestrator.core.checks.health import etcdctl, serving, with_alarm
-from orchestrator.core.hosts.view import MasterView
+from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.inventory import Host, Inventory
 from orchestrator.core.model.finding import Finding, Severity
-from orchestrator.core.text import count, listed, quoted
-from orchestrator.errors import NextStep, again, ours, program
+from orchestrator.core.text import join_names, pluralize, shell_line
+from orchestrator.errors import NextStep, suggest_command, suggest_external, suggest_retry
 
 
 @dataclass(frozen=True, slots=True)
@@ -22,57 +22,66 @@ class Diagnosis:
 
 
 def diagnose(
-    inventory: Inventory, views: Mapping[str, MasterView], findings: Sequence[Finding], plan: NextStep | None
+    inventory: Inventory, views: Mapping[str, HostFacts], findings: Sequence[Finding], plan: NextStep | None
 ) -> Diagnosis:
     """Diagnose the cluster. ``plan`` is the command that plans the restore, if a snapshot was named."""
     masters = {host.name: views[host.name] for host in inventory.masters if host.name in views}
     if claim := next((view.markers.claim for view in masters.values() if view.markers.claim), None):
-        return Diagnosis(f"Run {claim.run} is open: continue or undo it first.", ours("status", claim.run))
+        return Diagnosis(f"Run {claim.run} is open: continue or undo it first.", suggest_command("status", claim.run))
     unknown = [host.name for host in inventory.masters if not (host.name in masters and views[host.name].member.config)]
     if unknown:
-        return Diagnosis(f"Unknown: etcd on {listed(unknown)} could not be examined.", again())
+        return Diagnosis(f"Unknown: etcd on {join_names(unknown)} could not be examined.", suggest_retry())
     blocking = [finding for finding in findings if finding.severity is Severity.BLOCK]
     if expired := next((finding for finding in blocking if finding.name == "certificate-expiry"), None):
         host = expired.host or expired.hosts[0]
         renewal = views[host].renewal
-        command = _over_ssh(inventory, inventory.host(host), quoted(renewal)) if renewal else again()
+        command = _over_ssh(inventory, inventory.host(host), shell_line(renewal)) if renewal else suggest_retry()
         return Diagnosis("Certificates have expired. A restore does not renew them: do that first.", command)
     if any(finding.name == "split-cluster" for finding in findings):
         sentence = "The masters are not one cluster. Save the data of each, and restore the right one on all."
-        return Diagnosis(sentence, plan or ours("backup", "--all-masters", "--to", "."))
+        return Diagnosis(sentence, plan or suggest_command("backup", "--all-masters", "--to", "."))
     running = [view.member.live for view in masters.values() if view.member.live]
     if 2 * len(running) > len(masters) and not any(member.answers_clients for member in running):
-        return Diagnosis("Unknown: most members run, but none answers us on its client port. Read their logs.", again())
+        return Diagnosis(
+            "Unknown: most members run, but none answers us on its client port. Read their logs.", suggest_retry()
+        )
     if serving(masters):
         return _with_quorum(inventory, masters, findings, plan)
     if plan and blocking:
-        return Diagnosis("etcd has no quorum. Resolve the blockers, then restore.", again())
+        return Diagnosis("etcd has no quorum. Resolve the blockers, then restore.", suggest_retry())
     if plan:
         return Diagnosis("etcd has no quorum. If its members cannot be started, restore the snapshot.", plan)
     if any(view.volume.members_on_disk for view in masters.values()):
         sentence = (
             "etcd has no quorum. If its members cannot be started, save their data, then restore that or a backup."
         )
-        return Diagnosis(sentence, ours("salvage", "--to", "salvaged.db"))
-    return Diagnosis("No master has etcd's data: restore a backup.", ours("plan", "--snapshot", "latest"))
+        return Diagnosis(sentence, suggest_command("salvage", "--to", "salvaged.db"))
+    return Diagnosis("No master has etcd's data: restore a backup.", suggest_command("plan", "--snapshot", "latest"))
 
 
 def _with_quorum(
-    inventory: Inventory, masters: Mapping[str, MasterView], findings: Sequence[Finding], plan: NextStep | None
+    inventory: Inventory, masters: Mapping[str, HostFacts], findings: Sequence[Finding], plan: NextStep | None
 ) -> Diagnosis:
     differing = [finding for finding in findings if finding.name == "data-differs" and finding.checked]
     if differing and (odd := differing[0].host):
         sentence = f"No restore is needed: only {odd} holds different data, and can copy the others'."
-        return Diagnosis(sentence, ours("join", odd, "--override", "member-healthy"))
+        return Diagnosis(sentence, suggest_command("join", odd, "--override", "member-healthy"))
     if differing:
         sentence = "The members hold different data, and no majority agrees: restore a backup."
-        return Diagnosis(sentence, plan or ours("plan", "--snapshot", "latest", "--override", "quorum-healthy"))
+        return Diagnosis(
+            sentence, plan or suggest_command("plan", "--snapshot", "latest", "--override", "quorum-healthy")
+        )
     not_compared = any(finding.name == "data-differs" for finding in findings)
     if view := with_alarm(masters, "CORRUPT"):
         if down := [host for host, other in masters.items() if not other.member.has_quorum]:
-            return Diagnosis(f"etcd reports corruption, and {listed(down)} is down: replace it.", ours("join", down[0]))
+            return Diagnosis(
+                f"etcd reports corruption, and {join_names(down)} is down: replace it.",
+                suggest_command("join", down[0]),
+            )
         if not_compared:
-            return Diagnosis("etcd reports corruption: find the odd member.", ours("check", "--compare-data"))
+            return Diagnosis(
+                "etcd reports corruption: find the odd member.", suggest_command("check", "--compare-data")
+            )
         sentence = "etcd reports corruption, but its members agree: clear the alarm."
         return Diagnosis(sentence, _over_ssh(inventory, inventory.host(view.host), etcdctl(view, "alarm", "disarm")))
     if view := with_alarm(masters, "NOSPACE"):
@@ -82,13 +91,15 @@ def _with_quorum(
         sentence = "No restore is needed: etcd is out of space. Compact, defragment and disarm it."
         return Diagnosis(sentence, _over_ssh(inventory, inventory.host(view.host), script))
     if down := [host for host, view in masters.items() if not view.member.has_quorum]:
-        sentence = f"No restore is needed: the others serve without {listed(down)}. Start it, or replace its member."
-        return Diagnosis(sentence, ours("join", down[0]))
+        sentence = (
+            f"No restore is needed: the others serve without {join_names(down)}. Start it, or replace its member."
+        )
+        return Diagnosis(sentence, suggest_command("join", down[0]))
     data = "their data was not compared" if not_compared else "there is no alarm"
     sentence = (
-        f"No restore is needed: {count(len(masters), 'member')} serve, and {data}. `recover` brings back objects."
+        f"No restore is needed: {pluralize(len(masters), 'member')} serve, and {data}. `recover` brings back objects."
     )
-    return Diagnosis(sentence, plan or ours("backup", "--to", "."))
+    return Diagnosis(sentence, plan or suggest_command("backup", "--to", "."))
 
 
 def _over_ssh(inventory: Inventory, host: Host, script: str) -> NextStep:
@@ -98,8 +109,8 @@ def _over_ssh(inventory: Inventory, host: Host, script: str) -> NextStep:
     ssh_options += ["-o", f"UserKnownHostsFile={host.known_hosts[0]}"] if host.known_hosts else []
     if jumps := inventory.jumps(host):
         ssh_options += ["-J", ",".join(_login(jump) + (f":{jump.port}" if jump.port else "") for jump in jumps)]
-    as_root = script if host.user == "root" else quoted(("sudo", "sh", "-c", script))
-    return program("ssh", *ssh_options, _login(host), as_root)
+    as_root = script if host.user == "root" else shell_line(("sudo", "sh", "-c", script))
+    return suggest_external("ssh", *ssh_options, _login(host), as_root)
 
 
 def _login(host: Host) -> str:

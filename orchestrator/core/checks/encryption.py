@@ -6,16 +6,16 @@ from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING
 
 from orchestrator.core.hosts.encryption import IDENTITY, keys_for
-from orchestrator.core.hosts.view import MasterView
+from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.model.finding import Finding, block, unchecked
-from orchestrator.core.text import few, listed, printable
-from orchestrator.etcd.api_groups import served_as
+from orchestrator.core.text import join_names, printable, truncate_list
+from orchestrator.kubernetes.api_groups import served_as
 
 if TYPE_CHECKING:
     from orchestrator.etcd.snapshot import SnapshotFacts
 
 
-def check_encryption(snapshot: SnapshotFacts | None, servers: Mapping[str, MasterView]) -> Iterator[Finding]:
+def check_encryption(snapshot: SnapshotFacts | None, servers: Mapping[str, HostFacts]) -> Iterator[Finding]:
     """Check the hosts that have an API server."""
     yield from _differing_keys(servers)
     if snapshot:
@@ -24,7 +24,7 @@ def check_encryption(snapshot: SnapshotFacts | None, servers: Mapping[str, Maste
             yield from _missing_keys(stored_with, view)
 
 
-def _differing_keys(servers: Mapping[str, MasterView]) -> Iterator[Finding]:
+def _differing_keys(servers: Mapping[str, HostFacts]) -> Iterator[Finding]:
     holders: dict[str, dict[frozenset[str], list[str]]] = {}
     for host, view in servers.items():
         rules = view.member.trust.encryption or ()
@@ -33,13 +33,13 @@ def _differing_keys(servers: Mapping[str, MasterView]) -> Iterator[Finding]:
             holders.setdefault(name, {}).setdefault(fingerprints, []).append(host)
     for name, groups in sorted(holders.items()):
         if len(groups) > 1:
-            hosts = " | ".join(listed(group) for group in groups.values())
+            hosts = " | ".join(join_names(group) for group in groups.values())
             what = f"the API servers have different keys under the name {printable(name)}: {hosts}"
             remedy = "find the key that wrote the data (`rehearse --api --on HOST`), and copy it to all masters"
             yield block("encryption-differs", "", what, remedy, can_override=True)
 
 
-def _missing_keys(stored_with: Mapping[str, tuple[str, ...]], view: MasterView) -> Iterator[Finding]:
+def _missing_keys(stored_with: Mapping[str, tuple[str, ...]], view: HostFacts) -> Iterator[Finding]:
     rules = view.member.trust.encryption
     is_encrypted = any(key != IDENTITY for keys in stored_with.values() for key in keys)
     if rules is None and (view.api.encryption or (is_encrypted and not view.api.client_ca)):
@@ -54,11 +54,13 @@ def _missing_keys(stored_with: Mapping[str, tuple[str, ...]], view: MasterView) 
         for key in set(keys) - known:
             missing.setdefault(key, []).append(resource)
     if plain := missing.pop(IDENTITY, None):
-        what = f"the snapshot has unencrypted {listed(plain)}, which its API server cannot read"
+        what = f"the snapshot has unencrypted {join_names(plain)}, which its API server cannot read"
         remedy = "add `- identity: {}` as the last provider in the encryption configuration of every master"
         yield block("encryption-key", view.host, what, remedy, can_override=True)
     if missing:
-        uses = "; ".join(few([f"{key} for {listed(resources)}" for key, resources in sorted(missing.items())]))
+        uses = "; ".join(
+            truncate_list([f"{key} for {join_names(resources)}" for key, resources in sorted(missing.items())])
+        )
         what = f"its API server lacks encryption keys of the snapshot: {printable(uses)}"
         remedy = "add them to the encryption configuration of every master, as additional keys for reading"
         yield block("encryption-key", view.host, what, remedy, can_override=True)

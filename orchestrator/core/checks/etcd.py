@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING
 
-from orchestrator.core.hosts.view import MasterView
+from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.finding import Finding, block, unchecked, warn
 from orchestrator.etcd.versions import dotted, minor, parts, why_not_started, written_by
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 GIB = 1 << 30
 
 
-def etcd_fits(host: Host, view: MasterView, snapshot: SnapshotFacts | None) -> Iterator[Finding]:
+def etcd_fits(host: Host, view: HostFacts, snapshot: SnapshotFacts | None) -> Iterator[Finding]:
     """Blocks if this master's etcd would not be a voter of the restored cluster that accepts writes."""
     etcd = view.member.config
     if etcd and etcd.forces_new_cluster:
@@ -32,7 +32,7 @@ def etcd_fits(host: Host, view: MasterView, snapshot: SnapshotFacts | None) -> I
         yield warn("learner", host.name, what, "make sure that it may vote; if not, take its host out of the inventory")
 
 
-def can_be_proven(host: Host, view: MasterView) -> Iterator[Finding]:
+def can_be_proven(host: Host, view: HostFacts) -> Iterator[Finding]:
     """Blocks if the restored member could not be asked for its data: API servers start only after that proof."""
     etcd, version = view.member.config, parts(view.member.version)
     if version and (3, 0, 0) <= version < (3, 4, 4):  # CHANGELOG-3.4: /members/hashkv came with 3.4.4
@@ -52,7 +52,7 @@ def can_be_proven(host: Host, view: MasterView) -> Iterator[Finding]:
             yield block("no-proof", host.name, f"cannot ask {url} without curl", "install curl")
 
 
-def versions_fit(snapshot: SnapshotFacts, masters: Iterable[tuple[Host, MasterView]]) -> Iterator[Finding]:
+def versions_fit(snapshot: SnapshotFacts, masters: Iterable[tuple[Host, HostFacts]]) -> Iterator[Finding]:
     """Blocks if a master's etcd does not start with the snapshot's data, or is older than that."""
     written = written_by(snapshot.cluster_version, snapshot.storage_version)
     down = minor(snapshot.downgrade_to or "")

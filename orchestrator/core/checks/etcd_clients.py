@@ -4,16 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
+from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.network import is_address, name_of, ports_in
-from orchestrator.core.hosts.view import MasterView
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.finding import Finding, block, warn
 
 
-def etcd_clients(inventory: Inventory, views: Mapping[str, MasterView]) -> Iterator[Finding]:
+def etcd_clients(inventory: Inventory, views: Mapping[str, HostFacts]) -> Iterator[Finding]:
     """Findings for API servers that keep objects elsewhere, or share this etcd with another cluster."""
     servers = {host.name: views[host.name] for host in inventory.stopped if host.name in views}
-    servers = {name: view for name, view in servers.items() if view.api.is_there}
+    servers = {name: view for name, view in servers.items() if view.api.is_installed}
     prefixes = {view.api.etcd_prefix: name for name, view in sorted(servers.items(), reverse=True)}
     if len(prefixes) > 1:
         users = ", ".join(f"{name} {prefix}" for prefix, name in sorted(prefixes.items()))
@@ -47,12 +47,12 @@ def etcd_clients(inventory: Inventory, views: Mapping[str, MasterView]) -> Itera
         )
 
 
-def _uses_other_ports(view: MasterView, member_ports: set[int]) -> bool:
+def _uses_other_ports(view: HostFacts, member_ports: set[int]) -> bool:
     used = ports_in(",".join(view.api.etcd_servers))
     return bool(used and member_ports) and used.isdisjoint(member_ports)
 
 
-def _known(inventory: Inventory, views: Mapping[str, MasterView]) -> frozenset[str]:
+def _known(inventory: Inventory, views: Mapping[str, HostFacts]) -> frozenset[str]:
     """Every name and address of the masters, also of those that are left out."""
     found = {"localhost", "127.0.0.1", "::1"}
     for host in (*inventory.masters, *inventory.left_out):
@@ -65,7 +65,7 @@ def _known(inventory: Inventory, views: Mapping[str, MasterView]) -> frozenset[s
     return frozenset(found)
 
 
-def _leads_away(url: str, view: MasterView, known: frozenset[str]) -> bool:
+def _leads_away(url: str, view: HostFacts, known: frozenset[str]) -> bool:
     """Whether an endpoint is known to be no master. A name that does not resolve proves nothing."""
     name = name_of(url)
     addresses = (name,) if is_address(name) else view.machine.resolves.get(name, ())

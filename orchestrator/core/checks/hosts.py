@@ -6,8 +6,8 @@ import math
 from collections.abc import Collection, Iterator, Mapping
 
 from orchestrator.core.hosts.completion import find_login
+from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.open_parts import give_to_root
-from orchestrator.core.hosts.view import MasterView
 from orchestrator.core.inventory.inventory import Host, Inventory, Role
 from orchestrator.core.model.finding import Finding, Severity, block, unchecked, warn
 from orchestrator.core.timeouts import SLOW_REMEDY
@@ -55,7 +55,7 @@ def no_answer(inventory: Inventory, why: Mapping[str, str], slow: Collection[str
             yield block("no-answer", host.name, f"the host does not answer: {why[host.name]}", SILENT_REMEDY)
 
 
-def host_is_usable(host: Host, view: MasterView) -> Iterator[Finding]:
+def host_is_usable(host: Host, view: HostFacts) -> Iterator[Finding]:
     """Findings for what a restore needs on a master: programs, services, a correct clock."""
     yield from tools(host, view, NEEDED_TOOLS)
     if {"curl", "openssl"} <= view.machine.missing_tools:
@@ -97,7 +97,7 @@ def host_is_usable(host: Host, view: MasterView) -> Iterator[Finding]:
         )
 
 
-def _programs(host: Host, view: MasterView) -> Iterator[Finding]:
+def _programs(host: Host, view: HostFacts) -> Iterator[Finding]:
     """Warns of old programs, and of a sudo that keeps what passes through it."""
     known = view.machine.versions
     old = [
@@ -119,9 +119,9 @@ def _programs(host: Host, view: MasterView) -> Iterator[Finding]:
         )
 
 
-def api_is_known(host: Host, view: MasterView) -> Iterator[Finding]:
+def api_is_known(host: Host, view: HostFacts) -> Iterator[Finding]:
     """Findings for an API server that the run would not stop: it would write its cached objects into the new data."""
-    if not view.api.is_there and view.api.port in view.machine.listens:
+    if not view.api.is_installed and view.api.port in view.machine.listens:
         yield block(
             "api-server",
             host.name,
@@ -131,7 +131,7 @@ def api_is_known(host: Host, view: MasterView) -> Iterator[Finding]:
         )
 
 
-def api_login(host: Host, view: MasterView) -> Iterator[Finding]:
+def api_login(host: Host, view: HostFacts) -> Iterator[Finding]:
     """Report if the verification cannot log in to this host's API server, or must use another kubeconfig."""
     if not view.needs.logins:
         return
@@ -145,7 +145,7 @@ def api_login(host: Host, view: MasterView) -> Iterator[Finding]:
         yield Finding(name="api-login", severity=Severity.INFO, host=host.name, what=what)
 
 
-def tools(host: Host, view: MasterView, needed: frozenset[str]) -> Iterator[Finding]:
+def tools(host: Host, view: HostFacts, needed: frozenset[str]) -> Iterator[Finding]:
     """Blocks if a program is missing from the host's PATH."""
     if missing := sorted(needed & view.machine.missing_tools):
         yield block("tools", host.name, f"missing programs: {', '.join(missing)}", "install them")

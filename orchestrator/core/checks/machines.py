@@ -6,8 +6,8 @@ from collections.abc import Iterator
 
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.finding import Finding, warn
-from orchestrator.core.text import listed
-from orchestrator.etcd.contents import Contents
+from orchestrator.core.text import join_names
+from orchestrator.kubernetes.contents import Contents
 
 _ON_A_MACHINE = ("local", "hostPath")
 
@@ -22,19 +22,19 @@ def other_machines(inventory: Inventory, contents: Contents) -> Iterator[Finding
 
 def _misfits(inventory: Inventory, contents: Contents) -> Iterator[tuple[str, str]]:
     yield (
-        f"the snapshot's API servers were {listed(contents.master_leases)}: their leases and endpoints end "
+        f"the snapshot's API servers were {join_names(contents.master_leases)}: their leases and endpoints end "
         "automatically, but the settings of the installer, of kube-proxy and in cluster-info may name them",
         "if these machines are gone, write those ConfigMaps again: see docs/new-machines.md",
     )
     if gone := sorted(set(contents.nodes) - {host.node for host in inventory.hosts}):
         yield (
-            f"the snapshot has Nodes that the inventory lacks: {listed(gone)}",
+            f"the snapshot has Nodes that the inventory lacks: {join_names(gone)}",
             "delete those that stay NotReady, so that their pods move: kubectl delete node NAME",
         )
     if hooks := sorted({hook.configuration for hook in contents.webhooks if hook.failure_policy != "Ignore"}):
         yield (
-            f"these webhooks refuse new objects until their own pods run: {listed(hooks)}",
+            f"these webhooks refuse new objects until their own pods run: {join_names(hooks)}",
             "if no pod can start, delete their configurations for that time",
         )
     if volumes := [volume.name for volume in contents.volumes if volume.driver in _ON_A_MACHINE]:
-        yield f"these volumes are on the old machines' own disks: {listed(volumes)}", "restore their data elsewhere"
+        yield f"these volumes are on the old machines' own disks: {join_names(volumes)}", "restore their data elsewhere"

@@ -6,12 +6,12 @@ from collections.abc import Iterator, Mapping
 
 from orchestrator.core.checks.options import Method
 from orchestrator.core.hosts.etcd_tools import ToolPlace, best_tool, can_restore
-from orchestrator.core.hosts.view import MasterView, owner_of
+from orchestrator.core.hosts.host_facts import HostFacts, owner_of
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.finding import Finding, block, unchecked
 
 
-def manual(inventory: Inventory, views: Mapping[str, MasterView], method: Method) -> Iterator[Finding]:
+def manual(inventory: Inventory, views: Mapping[str, HostFacts], method: Method) -> Iterator[Finding]:
     """Findings of all masters that only this strategy has."""
     known = {host.name: views[host.name] for host in inventory.masters if host.name in views}
     for name, view in known.items():
@@ -34,7 +34,7 @@ def manual(inventory: Inventory, views: Mapping[str, MasterView], method: Method
             )
 
 
-def _tool(name: str, view: MasterView, method: Method) -> Iterator[Finding]:
+def _tool(name: str, view: HostFacts, method: Method) -> Iterator[Finding]:
     """Blocks without a tool that can restore for this master's etcd."""
     version = view.member.version
     if method.tool and not can_restore(method.tool, version):

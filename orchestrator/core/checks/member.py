@@ -7,10 +7,10 @@ from collections.abc import Iterator, Mapping
 
 from orchestrator.core.checks.health import split_cluster
 from orchestrator.core.checks.volume import WAL_BYTES, by_disk
-from orchestrator.core.hosts.view import LiveMember, MasterView, has_started
+from orchestrator.core.hosts.host_facts import HostFacts, LiveMember, has_started
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.finding import Finding, block
-from orchestrator.core.text import count, printable, size
+from orchestrator.core.text import format_size, pluralize, printable
 
 _RESTORE = "restore a snapshot on all masters"
 _ON_ALL = "take a backup, and restore it on all masters: the new ones need only empty disks"
@@ -18,12 +18,12 @@ PROGRAM_BYTES = 64 << 20
 """Space for etcd's own program; that of 3.5.1 has 24 MB."""
 
 
-def carriers(views: Mapping[str, MasterView], host: str) -> tuple[str, ...]:
+def carriers(views: Mapping[str, HostFacts], host: str) -> tuple[str, ...]:
     """The masters that have a quorum without ``host``, by name: they take it in."""
     return tuple(name for name, view in views.items() if name != host and view.member.has_quorum)
 
 
-def check_join(views: Mapping[str, MasterView], host: str, *, aided: bool) -> tuple[Finding, ...]:
+def check_join(views: Mapping[str, HostFacts], host: str, *, aided: bool) -> tuple[Finding, ...]:
     """Findings for the member of one master. Blocks if the members without it are not a quorum of those that the
     cluster lists, or if this member is healthy."""
     others = [live for name in carriers(views, host) if (live := views[name].member.live)]
@@ -40,7 +40,7 @@ def check_join(views: Mapping[str, MasterView], host: str, *, aided: bool) -> tu
         return (block("members", host, what, "give it its own name and peer URL in its manifest or unit"),)
     voters = _voters_without(views[host], others[0])
     if 2 * len(others) <= voters:
-        what = f"{len(others)} of {count(voters, 'member')} healthy without it, which is not a quorum"
+        what = f"{len(others)} of {pluralize(voters, 'member')} healthy without it, which is not a quorum"
         return (block("quorum-missing", "", what, _RESTORE),)
     in_the_way = tuple(_in_the_way(views, host, aided=aided))
     own = views[host].member
@@ -50,7 +50,7 @@ def check_join(views: Mapping[str, MasterView], host: str, *, aided: bool) -> tu
     return (*_refusals(host, views[host], others[0], aided=aided), *in_the_way)
 
 
-def _mistaken_for(views: Mapping[str, MasterView], host: str, live: LiveMember) -> str:
+def _mistaken_for(views: Mapping[str, HostFacts], host: str, live: LiveMember) -> str:
     """Another member that has this master's name or peer URL: a healthy one, or a second one. Empty if none has."""
     own, healthy = _names(views[host]), {name for it in carriers(views, host) for name in _names(views[it])}
     meant = [(key, *urls) for key, urls in live.members.items() if has_started(key, urls) and own & {key, *urls}]
@@ -58,7 +58,7 @@ def _mistaken_for(views: Mapping[str, MasterView], host: str, live: LiveMember) 
     return next((names[0] for names in meant if len(meant) > 1 or healthy.intersection(names)), "")
 
 
-def _in_the_way(views: Mapping[str, MasterView], host: str, *, aided: bool) -> Iterator[Finding]:
+def _in_the_way(views: Mapping[str, HostFacts], host: str, *, aided: bool) -> Iterator[Finding]:
     """Blocks for each listed member with which etcd would remove the failed one, and then refuse to add it.
 
     etcd adds a member only while it is connected to every voter (etcd 3.5, server/etcdserver/server.go, mayAddMember),
@@ -80,7 +80,7 @@ def _in_the_way(views: Mapping[str, MasterView], host: str, *, aided: bool) -> I
         yield block("join-refused", "", what, remedy, can_override=True)
 
 
-def _remove(view: MasterView, key: str) -> str:
+def _remove(view: HostFacts, key: str) -> str:
     """The command that removes a member, for this master."""
     etcd, live = view.member.config, view.member.live
     assert etcd is not None and live is not None
@@ -89,12 +89,12 @@ def _remove(view: MasterView, key: str) -> str:
     return f"ETCDCTL_API=3 etcdctl {shlex.join((*words, 'member', 'remove', live.ids.get(key, 'ID')))}"
 
 
-def _names(view: MasterView) -> set[str]:
+def _names(view: HostFacts) -> set[str]:
     """The name and the peer URL of a master's member: the cluster lists it by one of them."""
     return {view.member.config.member, view.member.config.peer_url} if view.member.config else set()
 
 
-def _refusals(host: str, view: MasterView, other: LiveMember, *, aided: bool) -> Iterator[Finding]:
+def _refusals(host: str, view: HostFacts, other: LiveMember, *, aided: bool) -> Iterator[Finding]:
     """Blocks if the others would not take the member in."""
     if other.wants_user and not aided:
         what = "etcd's authentication is enabled: only its user root may remove and add members"
@@ -106,7 +106,7 @@ def _refusals(host: str, view: MasterView, other: LiveMember, *, aided: bool) ->
         yield block("agent-joins", host, what, _ON_ALL)
 
 
-def _lists_others(view: MasterView, live: LiveMember) -> bool:
+def _lists_others(view: HostFacts, live: LiveMember) -> bool:
     """Whether a member that starts with its manifest's list would be refused: etcd compares it with the cluster's (etcd
     3.5, server/etcdserver/api/membership/cluster.go, ValidateClusterAndAssignIDs). It has a vote by then."""
     etcd = view.member.config
@@ -116,13 +116,13 @@ def _lists_others(view: MasterView, live: LiveMember) -> bool:
     ) != listed
 
 
-def _voters_without(view: MasterView, live: LiveMember) -> int:
+def _voters_without(view: HostFacts, live: LiveMember) -> int:
     """The number of members that vote, without the one that joins: if it is listed, it is removed first."""
     known = _names(view)
     return sum(name not in live.learners and known.isdisjoint((name, *urls)) for name, urls in live.members.items())
 
 
-def room_to_join(host: Host, views: Mapping[str, MasterView], *, aided: bool) -> Iterator[Finding]:
+def room_to_join(host: Host, views: Mapping[str, HostFacts], *, aided: bool) -> Iterator[Finding]:
     """Blocks if the failed member's disks lack space for the copy of any member's data and for etcd's log.
 
     The largest member counts, because any of them may be the leader then. Without the space the join fails after the
@@ -145,12 +145,14 @@ def room_to_join(host: Host, views: Mapping[str, MasterView], *, aided: bool) ->
     for disk, path, needed in by_disk(one[:3] for one in wanted):
         free = disk.free_bytes + (gone if disk.device == data_disk.device else 0)
         if free < needed:
-            parts = [f"{words} ({size(part)})" for other, _, part, words in wanted if other.device == disk.device]
+            parts = [
+                f"{words} ({format_size(part)})" for other, _, part, words in wanted if other.device == disk.device
+            ]
             beside = "" if aided else "; its old data is set aside, not deleted"
             yield block(
                 "disk",
                 host.name,
-                f"the disk under {path} has {size(free)} free; "
-                f"{size(needed)} are needed for {', '.join(parts)}{beside}",
+                f"the disk under {path} has {format_size(free)} free; "
+                f"{format_size(needed)} are needed for {', '.join(parts)}{beside}",
                 "free some space there",
             )

@@ -5,16 +5,16 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping, Sequence
 
 from orchestrator.core.hosts.etcd_config import EtcdConfig
+from orchestrator.core.hosts.host_facts import HostFacts, LiveMember, has_started
 from orchestrator.core.hosts.network import is_address, name_of
-from orchestrator.core.hosts.view import LiveMember, MasterView, has_started
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.finding import Finding, block, warn
-from orchestrator.core.text import count
+from orchestrator.core.text import pluralize
 
 _ALL_MEMBERS = "name every master once in the inventory, and make the manifests agree"
 
 
-def members_fit(inventory: Inventory, views: Mapping[str, MasterView]) -> Iterator[Finding]:
+def members_fit(inventory: Inventory, views: Mapping[str, HostFacts]) -> Iterator[Finding]:
     """Blocks unless the masters of the inventory and the members of the cluster are the same set.
 
     The inventory and the running cluster decide. A manifest that lists the members of the time when its own joined may
@@ -63,7 +63,7 @@ def _own_list(host: str, etcd: EtcdConfig, names: Sequence[str], gone: int) -> I
 
 
 def _unreachable(
-    view: MasterView, etcd: EtcdConfig, lives: Sequence[LiveMember], *, has_peers: bool
+    view: HostFacts, etcd: EtcdConfig, lives: Sequence[LiveMember], *, has_peers: bool
 ) -> Iterator[Finding]:
     """Blocks if a member advertises etcd's default, or an address that its host no longer has. etcd ignores that
     setting once it has data, but a restore makes it the peer URL. A gateway's address passes if peers list it."""
@@ -101,7 +101,7 @@ def _strangers(host: str, live: LiveMember, known: Collection[EtcdConfig], inven
         yield block(
             "unknown-member",
             host,
-            f"the running cluster has {count(len(live.members), 'member')}, and no master of the inventory is "
+            f"the running cluster has {pluralize(len(live.members), 'member')}, and no master of the inventory is "
             f"{', '.join(extra)}",
             f"add its host to the inventory; if it is gone for good: --gone {rest[extra[0]][0]}",
         )

@@ -6,13 +6,13 @@ import shlex
 from collections.abc import Iterator
 
 from orchestrator.core.checks.trust import NO_CERTIFICATE
+from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.needs import users_of
-from orchestrator.core.hosts.view import MasterView
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.finding import Finding, block, unchecked
 
 
-def needs(host: Host, view: MasterView) -> Iterator[Finding]:
+def needs(host: Host, view: HostFacts) -> Iterator[Finding]:
     """Findings for files, images and certificates without which a part of the control plane does not come back."""
     for path in view.needs.missing_files:
         what = f"{path} does not exist: {users_of(path, view.pods)} runs, but cannot start again"

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from orchestrator.core.hosts.view import MasterView
+from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.inventory import Host, Role
 from orchestrator.core.model.finding import Finding, Severity, block, warn
 
@@ -12,7 +12,7 @@ _ABSENT = ("", "not-found", "masked")
 """A unit that is not there, or cannot start, has a finding of its own on hosts that a restore stops."""
 
 
-def node(host: Host, view: MasterView) -> Iterator[Finding]:
+def node(host: Host, view: HostFacts) -> Iterator[Finding]:
     """Findings for a kubelet or a runtime that is down or hangs. What a run has stopped stays down until that run goes
     on or is undone."""
     kubelet = f"{host.units.kubelet}.service"
@@ -29,7 +29,7 @@ def node(host: Host, view: MasterView) -> Iterator[Finding]:
     yield from _runtime(host, view)
 
 
-def _certificate(host: Host, view: MasterView) -> Iterator[Finding]:
+def _certificate(host: Host, view: HostFacts) -> Iterator[Finding]:
     """Report an expired client certificate of kubelet, unless `core.checks.needs` reports the same file."""
     certificate = view.kubelet.certificate
     if certificate is None or any(other.path == certificate.path for other in view.needs.certificates):
@@ -45,7 +45,7 @@ def _certificate(host: Host, view: MasterView) -> Iterator[Finding]:
         yield _of(host, block("certificate-expiry", host.name, what, remedy, can_override=True))
 
 
-def _kubelet(host: Host, view: MasterView, unit: str, state: str) -> Iterator[Finding]:
+def _kubelet(host: Host, view: HostFacts, unit: str, state: str) -> Iterator[Finding]:
     if state == "masked" and host.role is Role.WORKER:
         yield warn("kubelet-down", host.name, f"{unit} is masked: it cannot be restarted", f"systemctl unmask {unit}")
     elif state in ("failed", "activating"):
@@ -62,7 +62,7 @@ def _kubelet(host: Host, view: MasterView, unit: str, state: str) -> Iterator[Fi
         yield warn("kubelet-down", host.name, what, f"systemctl restart {unit}")
 
 
-def _runtime(host: Host, view: MasterView) -> Iterator[Finding]:
+def _runtime(host: Host, view: HostFacts) -> Iterator[Finding]:
     """Kubelet can neither end nor start a container without its runtime."""
     for name in view.machine.hung_runtimes:
         what = f"{name} runs, but does not answer: kubelet can neither stop nor start containers"

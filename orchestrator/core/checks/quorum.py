@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
-from orchestrator.core.hosts.view import MasterView
+from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.finding import Finding, Severity, block, warn
-from orchestrator.core.text import at_utc, count
+from orchestrator.core.text import format_utc, pluralize
 
 
-def quorum(inventory: Inventory, views: Mapping[str, MasterView], *, restores: bool) -> Iterator[Finding]:
+def quorum(inventory: Inventory, views: Mapping[str, HostFacts], *, restores: bool) -> Iterator[Finding]:
     """Names each member that is down. Blocks a restore if there is a quorum: it would lose everything written since the
     snapshot. Without a restore, a quorum is good news."""
     known = {host.name: views[host.name] for host in inventory.masters if host.name in views}
@@ -41,17 +41,17 @@ def _newborn(host: str, *, others_are_well: bool) -> Finding:
     return warn("new-cluster", host, what, remedy)
 
 
-def _replace(name: str, view: MasterView) -> str:
+def _replace(name: str, view: HostFacts) -> str:
     """On an empty disk a member that the others still list cannot start."""
     if not view.volume.members_on_disk:
         return f"do not start it: `join {name}` gives it a copy of the others' data"
     return f"start it; if it does not stay up, `join {name}` replaces its data by a copy of the others"
 
 
-def _last_write(view: MasterView) -> str:
+def _last_write(view: HostFacts) -> str:
     if not view.volume.data_written_s:
         return "it has no data" if not view.volume.members_on_disk else "the last write to its data is unknown"
-    return f"its data was last written at {at_utc(view.volume.data_written_s)}"
+    return f"its data was last written at {format_utc(view.volume.data_written_s)}"
 
 
 def _healthy(revision: int, down: list[str], alarms: list[str], *, restores: bool) -> Finding:
@@ -74,10 +74,12 @@ def _healthy(revision: int, down: list[str], alarms: list[str], *, restores: boo
 def _lost(inventory: Inventory, answering: list[str]) -> Finding:
     members = len(inventory.masters) + len(inventory.left_out)
     missing = members // 2 + 1 - len(answering)
-    remedy = f"start {count(missing, 'member')} to get the quorum back, or restore a snapshot"
+    remedy = f"start {pluralize(missing, 'member')} to get the quorum back, or restore a snapshot"
     if not answering:
         return warn("quorum-lost", "", "no member of etcd answers", remedy)
     if missing <= 0:
         remedy = "read the logs of etcd there: they say why"
-    what = f"{len(answering)} of {count(members, 'member')} answering, on {', '.join(answering)}: there is no quorum"
+    what = (
+        f"{len(answering)} of {pluralize(members, 'member')} answering, on {', '.join(answering)}: there is no quorum"
+    )
     return warn("quorum-lost", "", what, f"{remedy}; `backup` saves what {answering[0]} has")

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING
 
-from orchestrator.core.hosts.view import LiveMember, MasterView
+from orchestrator.core.hosts.host_facts import HostFacts, LiveMember
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.finding import Finding, block, unchecked, warn
-from orchestrator.core.text import listed, quoted
+from orchestrator.core.text import join_names, shell_line
 
 if TYPE_CHECKING:
     from orchestrator.etcd.snapshot import SnapshotFacts
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 _PAUSED = '{"spec":{"paused":true}}'
 
 
-def snapshot_fits(snapshot: SnapshotFacts, masters: Sequence[tuple[Host, MasterView]]) -> Iterator[Finding]:
+def snapshot_fits(snapshot: SnapshotFacts, masters: Sequence[tuple[Host, HostFacts]]) -> Iterator[Finding]:
     """Findings of the snapshot file. Blocks if it is from another cluster: its members have other names."""
     names = {view.member.config.member for _, view in masters if view.member.config}
     came_from = {member.name for member in snapshot.members}
@@ -39,7 +39,7 @@ def snapshot_fits(snapshot: SnapshotFacts, masters: Sequence[tuple[Host, MasterV
     yield from alarms(snapshot)
 
 
-def nodes_fit(snapshot: SnapshotFacts, hosts: Iterable[tuple[Host, MasterView]]) -> Iterator[Finding]:
+def nodes_fit(snapshot: SnapshotFacts, hosts: Iterable[tuple[Host, HostFacts]]) -> Iterator[Finding]:
     """Warns of hosts with a kubelet whose Node the snapshot lacks: they are newer than it, or other machines."""
     new = [
         host.node
@@ -48,7 +48,7 @@ def nodes_fit(snapshot: SnapshotFacts, hosts: Iterable[tuple[Host, MasterView]])
         and view.machine.units.get(f"{host.units.kubelet}.service", "not-found") != "not-found"
     ]
     if snapshot.nodes and new:
-        what = f"the snapshot has no Node of {listed(new)}: these machines are newer, or have other names"
+        what = f"the snapshot has no Node of {join_names(new)}: these machines are newer, or have other names"
         remedy = (
             "their kubelets register again when they restart; then delete the Nodes that stay NotReady: "
             "kubectl delete node NAME"
@@ -80,11 +80,11 @@ def _managed(snapshot: SnapshotFacts) -> Iterator[Finding]:
     for namespace, _, name in (cluster.rpartition("/") for cluster in snapshot.managed_by):
         what = "Cluster API manages these Nodes: unless the Cluster is paused, it replaces masters during the outage"
         pause = ("kubectl", "patch", "cluster", name, "-n", namespace or "default", "--type=merge", "-p")
-        remedy = f"in the management cluster, run: {quoted((*pause, _PAUSED))}; set it to false afterwards"
+        remedy = f"in the management cluster, run: {shell_line((*pause, _PAUSED))}; set it to false afterwards"
         yield warn("cluster-api", "", what, remedy)
 
 
-def same_kubernetes(snapshot: SnapshotFacts, masters: Sequence[tuple[Host, MasterView]]) -> Iterator[Finding]:
+def same_kubernetes(snapshot: SnapshotFacts, masters: Sequence[tuple[Host, HostFacts]]) -> Iterator[Finding]:
     """Blocks if kube-system's UID differs: members may have equal names in two clusters, but this UID is unique."""
     if why := _why_not_compared(snapshot, [view.member.live for _, view in masters if view.member.live]):
         what = f"whether the snapshot is of this Kubernetes cluster: {why}"

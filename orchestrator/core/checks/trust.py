@@ -4,17 +4,17 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
 
+from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.network import name_of
-from orchestrator.core.hosts.view import MasterView
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.finding import Finding, block, on_hosts, unchecked, warn
-from orchestrator.core.text import quoted
+from orchestrator.core.text import shell_line
 
 _RENEW = "renew them before the restore"
 NO_CERTIFICATE = "renew the certificate, or copy the file from a backup"
 
 
-def certificates(host: Host, view: MasterView) -> Iterator[Finding]:
+def certificates(host: Host, view: HostFacts) -> Iterator[Finding]:
     """Check that etcd's certificates are readable, and have the member's name."""
     remedy = "renew the certificate before the restore"
     for shown in view.member.trust.certificates:
@@ -30,7 +30,7 @@ def certificates(host: Host, view: MasterView) -> Iterator[Finding]:
             yield warn("certificate-names", host.name, what, f"peers connect to {peer}; {remedy}")
 
 
-def expiry(views: Mapping[str, MasterView]) -> Iterator[Finding]:
+def expiry(views: Mapping[str, HostFacts]) -> Iterator[Finding]:
     """Report the control plane's expired certificates as one finding, and those that expire soon as another."""
     if blind := [host for host, view in views.items() if "openssl" in view.machine.missing_tools]:
         what = "when its certificates expire: openssl is not installed"
@@ -47,7 +47,7 @@ def expiry(views: Mapping[str, MasterView]) -> Iterator[Finding]:
         hosts = list(dict.fromkeys(host for host, _ in affected))
         (_, path), ends = next(iter(affected.items()))
         which = f"{path} ({ends})" + (f" and {len(affected) - 1} more" if len(affected) > 1 else "")
-        renewal = quoted(views[hosts[0]].renewal)
+        renewal = shell_line(views[hosts[0]].renewal)
         remedy = f"on each of these hosts, run `{renewal}`, then restart its control plane" if renewal else _RENEW
         if state == "expired":
             finding = block("certificate-expiry", "", f"expired certificates: {which}", remedy, can_override=True)
@@ -61,7 +61,7 @@ def _names(names: frozenset[str], host: str) -> bool:
     return host in names or f"*.{host.partition('.')[2]}" in names
 
 
-def trust_is_shared(masters: Iterable[tuple[Host, MasterView]]) -> Iterator[Finding]:
+def trust_is_shared(masters: Iterable[tuple[Host, HostFacts]]) -> Iterator[Finding]:
     """Blocks if API servers differ in their CA or keys: one would then refuse tokens that another has signed."""
     known = [(host.name, view) for host, view in masters if view.member.trust.files]
     authorities = {host: frozenset((view.member.trust.files.get(view.api.client_ca, ""),)) for host, view in known}

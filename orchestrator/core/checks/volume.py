@@ -9,10 +9,10 @@ from typing import TYPE_CHECKING
 
 from orchestrator.core.checks.options import Method
 from orchestrator.core.hosts.etcd_config import EtcdConfig
-from orchestrator.core.hosts.view import Disk, MasterView
+from orchestrator.core.hosts.host_facts import Disk, HostFacts
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.finding import Finding, block, unchecked, warn
-from orchestrator.core.text import quoted
+from orchestrator.core.text import shell_line
 
 if TYPE_CHECKING:
     from orchestrator.etcd.snapshot import SnapshotFacts
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 WAL_BYTES = 2 * 64_000_000
 
 
-def data_volume(host: Host, view: MasterView, method: Method) -> Iterator[Finding]:
+def data_volume(host: Host, view: HostFacts, method: Method) -> Iterator[Finding]:
     """Blocks if the data's path is uncertain (vendor's page, "Addendum: locating etcd data volume")."""
     etcd = view.member.config
     if etcd is None:
@@ -60,7 +60,7 @@ def data_volume(host: Host, view: MasterView, method: Method) -> Iterator[Findin
     yield from _armed(host, etcd, view, method)
 
 
-def _armed(host: Host, etcd: EtcdConfig, view: MasterView, method: Method) -> Iterator[Finding]:
+def _armed(host: Host, etcd: EtcdConfig, view: HostFacts, method: Method) -> Iterator[Finding]:
     """Blocks if a file would make etcd's next start do something, or if etcd's certificates cannot be read."""
     for name in ("command",) if method.takes_over else ("restore.db", "command"):  # a take-over renames restore.db
         if name in view.volume.data_entries:
@@ -68,7 +68,7 @@ def _armed(host: Host, etcd: EtcdConfig, view: MasterView, method: Method) -> It
                 "armed",
                 host.name,
                 f"{etcd.data}/{name} exists: somebody has scheduled an action for the next start of etcd",
-                f"find out who did, then move the file: {quoted(('mv', f'{etcd.data}/{name}', '/root/'))}",
+                f"find out who did, then move the file: {shell_line(('mv', f'{etcd.data}/{name}', '/root/'))}",
             )
     if view.member.missing_certificates:
         yield block(
@@ -105,7 +105,7 @@ def with_a_tenth(size_bytes: int) -> int:
     return size_bytes * 11 // 10
 
 
-def room(host: Host, view: MasterView, snapshot: SnapshotFacts, method: Method) -> Iterator[Finding]:
+def room(host: Host, view: HostFacts, snapshot: SnapshotFacts, method: Method) -> Iterator[Finding]:
     """Blocks if a disk lacks free space or inodes.
 
     Needed are the pushed file, the parts of it that a transfer buffers meanwhile (deleted before the rest is
@@ -145,7 +145,7 @@ def room(host: Host, view: MasterView, snapshot: SnapshotFacts, method: Method) 
         yield block("disk", host.name, f"only {view.volume.free_inodes} inodes are free", "delete unneeded files there")
 
 
-def _image_collection(host: Host, view: MasterView, needed: Mapping[str, int]) -> Iterator[Finding]:
+def _image_collection(host: Host, view: HostFacts, needed: Mapping[str, int]) -> Iterator[Finding]:
     """Warn if kubelet may delete the control plane's images, which are unused while their pods are stopped.
 
     Source: Kubernetes, pkg/kubelet/images/image_gc_manager.go.

@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import TYPE_CHECKING
 
-from orchestrator.core.hosts.questions import NAMES_BYTES_MAX, Names
+from orchestrator.core.hosts.queries import NAMES_BYTES_MAX, Names
 from orchestrator.core.model.cost import (
     FIRST_NAMES,
     TELLING,
@@ -24,13 +24,13 @@ from orchestrator.core.model.cost import (
     ResourceCost,
     ResourceCount,
 )
-from orchestrator.core.text import at_utc
-from orchestrator.etcd.contents import Contents
+from orchestrator.core.text import format_utc
 from orchestrator.etcd.keyindex import ABSENT, KeyIndex
-from orchestrator.etcd.registry import read_key
+from orchestrator.kubernetes.contents import Contents
+from orchestrator.kubernetes.registry import read_key
 
 if TYPE_CHECKING:
-    from orchestrator.core.hosts.view import MasterView
+    from orchestrator.core.hosts.host_facts import HostFacts
 
 OTHER_NAMESPACES = "(others)"
 _ROW_BYTES, _NAME_BYTES = 2000, 60
@@ -164,15 +164,15 @@ def returning_volumes(rows: Iterable[ResourceCost], contents: Contents) -> tuple
     return tuple(handles.get(name, name) for name in deleted[:TELLING_NAMES])
 
 
-def unseen(views: Mapping[str, MasterView]) -> str:
+def unseen(views: Mapping[str, HostFacts]) -> str:
     """Say why nothing was compared when no member answers, and what the data directories show."""
     reason = "no member answers, so changes since the snapshot are unknown"
     written_s, last = last_write(views)
     if not written_s:
         return reason
-    return f"{reason}; etcd last wrote to its database at {at_utc(written_s)} (clock of {last})"
+    return f"{reason}; etcd last wrote to its database at {format_utc(written_s)} (clock of {last})"
 
 
-def last_write(views: Mapping[str, MasterView]) -> tuple[int, str]:
+def last_write(views: Mapping[str, HostFacts]) -> tuple[int, str]:
     """Return when a member last wrote to its database (seconds since 1970; 0: unknown), and on which master."""
     return max(((view.volume.data_written_s, name) for name, view in views.items()), default=(0, ""))

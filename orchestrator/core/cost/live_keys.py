@@ -7,8 +7,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from orchestrator.core import timeouts
-from orchestrator.core.hosts.questions import client_values, read_range
-from orchestrator.core.hosts.view import MasterView
+from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.hosts.queries import client_values, read_range
 from orchestrator.core.model.call import Script
 from orchestrator.etcd.members import AnswerError
 
@@ -36,7 +36,7 @@ class Page:
     of_keys: int
 
 
-def member_to_ask(views: Mapping[str, MasterView]) -> MasterView | None:
+def member_to_ask(views: Mapping[str, HostFacts]) -> HostFacts | None:
     """Return the master whose member has the highest revision among those that answer clients."""
     answering = [
         view for view in views.values() if view.member.config and view.member.live and view.member.live.answers_clients
@@ -44,7 +44,7 @@ def member_to_ask(views: Mapping[str, MasterView]) -> MasterView | None:
     return max(answering, key=lambda view: view.member.revision, default=None)
 
 
-def page_look(view: MasterView, first: bytes, revision: int, most: int = PAGE_KEYS) -> Script:
+def page_look(view: HostFacts, first: bytes, revision: int, most: int = PAGE_KEYS) -> Script:
     """Return the look for a page of ``most`` keys from ``first`` on, at a revision or (0) the newest."""
     assert view.member.config is not None
     values = client_values(view.member.config) | {

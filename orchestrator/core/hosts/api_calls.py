@@ -11,9 +11,9 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any
 
-from orchestrator.core.hosts.facts import parse_facts
+from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.model.call import Script
-from orchestrator.core.text import whole_number
+from orchestrator.core.text import to_int
 from orchestrator.core.timeouts import ANSWER_S
 
 JSON, MERGE_PATCH, APPLY_PATCH = "application/json", "application/merge-patch+json", "application/apply-patch+yaml"
@@ -23,7 +23,7 @@ _REQUESTS, _BODY_BYTES = 15, 1 << 20
 
 
 @dataclass(frozen=True, slots=True)
-class Request:
+class ApiRequest:
     """One request; ``path`` is quoted. It may be repeated: whoever sends it must know an answer to the second one."""
 
     method: str
@@ -38,7 +38,7 @@ class Request:
 
 
 @dataclass(frozen=True, slots=True)
-class Answer:
+class ApiResponse:
     """What the API server said. ``status`` is HTTP's, 0 without an answer; ``body`` is empty if it is no object."""
 
     status: int
@@ -57,13 +57,13 @@ class Answer:
         return said if isinstance(said, str) and said else f"HTTP {self.status}"
 
 
-def read_answer(status: int, body: str) -> Answer:
+def read_answer(status: int, body: str) -> ApiResponse:
     """Read one answer."""
     with suppress(ValueError, RecursionError):
         found = json.loads(body)
         if isinstance(found, dict):
-            return Answer(status, found)
-    return Answer(status)
+            return ApiResponse(status, found)
+    return ApiResponse(status)
 
 
 # --- through a host with an API server: templates/host/recover/ask.sh --------------------------------------------
@@ -84,13 +84,13 @@ class Door:
 class Answers:
     """A host's answers; ``fault`` says why there are none."""
 
-    answers: tuple[Answer, ...] = ()
+    answers: tuple[ApiResponse, ...] = ()
     fault: str = ""
 
 
-def calls(requests: Sequence[Request]) -> Iterator[Sequence[Request]]:
+def calls(requests: Sequence[ApiRequest]) -> Iterator[Sequence[ApiRequest]]:
     """Split requests into as many as one call of the script passes on."""
-    call: list[Request] = []
+    call: list[ApiRequest] = []
     for request in requests:
         if len(call) == _REQUESTS or (call and sum(len(it.text) for it in (*call, request)) > _BODY_BYTES):
             yield call
@@ -100,7 +100,7 @@ def calls(requests: Sequence[Request]) -> Iterator[Sequence[Request]]:
         yield call
 
 
-def ask_script(door: Door, requests: Sequence[Request]) -> Script:
+def ask_script(door: Door, requests: Sequence[ApiRequest]) -> Script:
     """The script that passes these requests on."""
     values: dict[str, str | tuple[str, ...]] = {
         "memory": "/run",
@@ -124,6 +124,6 @@ def read_answers(printed: str, expected: int) -> Answers:
     return Answers(found) if len(found) == expected else Answers(fault="its answer is incomplete")
 
 
-def _lines(lines: Iterable[str]) -> Iterator[Answer]:
+def _lines(lines: Iterable[str]) -> Iterator[ApiResponse]:
     for line in filter(None, lines):
-        yield read_answer(whole_number(line[-3:]), line[:-3])
+        yield read_answer(to_int(line[-3:]), line[:-3])

@@ -7,10 +7,10 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.kubelet import CRI_RUNTIMES, DOCKER, node_name
 from orchestrator.core.hosts.network import is_loopback
 from orchestrator.core.hosts.static_pods import Part
-from orchestrator.core.hosts.view import MasterView
 from orchestrator.core.inventory.declared import Paths
 from orchestrator.core.inventory.inventory import Host, Inventory, Role
 from orchestrator.core.inventory.values import is_host_path
@@ -19,14 +19,14 @@ NodeAddresses = Mapping[str, str]
 """The internal address of each Node by its name; empty if it has none."""
 
 
-def complete(inventory: Inventory, views: Mapping[str, MasterView], nodes: NodeAddresses) -> Inventory:
+def complete(inventory: Inventory, views: Mapping[str, HostFacts], nodes: NodeAddresses) -> Inventory:
     """Return the inventory with each host's real runtime, Node and kubeconfig. ``nodes`` may be empty."""
     nodes_at: dict[str, list[str]] = {}
     for name, address in nodes.items():
         nodes_at.setdefault(address, []).append(name)
     hosts = []
     for host in inventory.hosts:
-        view = views.get(host.name) or MasterView(host.name)
+        view = views.get(host.name) or HostFacts(host.name)
         found = {
             "node": _node_of(host, view, nodes, nodes_at),
             "units": host.units.model_copy(update={"runtime": runtime_unit(host, view)}),
@@ -36,12 +36,12 @@ def complete(inventory: Inventory, views: Mapping[str, MasterView], nodes: NodeA
     return inventory.model_copy(update={"hosts": tuple(hosts)})
 
 
-def as_planned(inventory: Inventory, planned: Inventory, views: Mapping[str, MasterView]) -> Inventory:
+def as_planned(inventory: Inventory, planned: Inventory, views: Mapping[str, HostFacts]) -> Inventory:
     """Fill in what the hosts cannot show while their services are stopped, from the inventory of an earlier plan."""
     before = {host.name: host for host in planned.hosts}
     hosts = []
     for host in inventory.hosts:
-        earlier, view = before.get(host.name, host), views.get(host.name) or MasterView(host.name)
+        earlier, view = before.get(host.name, host), views.get(host.name) or HostFacts(host.name)
         shows_runtime = view.kubelet.runtime and not view.markers.hold  # a hold is on the units of the earlier plan
         units = host.units if shows_runtime else host.units.model_copy(update={"runtime": earlier.units.runtime})
         node = host.node if names_its_node(host, view) else earlier.node
@@ -49,7 +49,7 @@ def as_planned(inventory: Inventory, planned: Inventory, views: Mapping[str, Mas
     return inventory.model_copy(update={"hosts": tuple(hosts)})
 
 
-def runtime_unit(host: Host, view: MasterView) -> str:
+def runtime_unit(host: Host, view: HostFacts) -> str:
     """Return the unit of the runtime that runs the host's pods.
 
     Without evidence from the pods or the kubelet, the declared unit counts, unless only another runtime is installed.
@@ -63,12 +63,12 @@ def runtime_unit(host: Host, view: MasterView) -> str:
     return runtime or declared
 
 
-def names_its_node(host: Host, view: MasterView) -> bool:
+def names_its_node(host: Host, view: HostFacts) -> bool:
     """Return whether the host's Node is known without a list of the cluster's Nodes."""
     return bool(view.kubelet.certified_name or view.kubelet.configured_name) or host.node != host.name
 
 
-def _node_of(host: Host, view: MasterView, nodes: NodeAddresses, nodes_at: Mapping[str, list[str]]) -> str:
+def _node_of(host: Host, view: HostFacts, nodes: NodeAddresses, nodes_at: Mapping[str, list[str]]) -> str:
     """Find the host's Node. The certificate comes first: the API server lets a kubelet update no other Node."""
     if view.kubelet.certified_name:
         return view.kubelet.certified_name
@@ -85,7 +85,7 @@ def _node_of(host: Host, view: MasterView, nodes: NodeAddresses, nodes_at: Mappi
     return hostname if is_new_node and hostname else host.name
 
 
-def login_candidates(host: Host, view: MasterView) -> tuple[str, ...]:
+def login_candidates(host: Host, view: HostFacts) -> tuple[str, ...]:
     """Return the kubeconfigs that may give a login to the host's API server, the best first.
 
     The controller-manager's user may list and watch everything, which is all that the verification does (Kubernetes,
@@ -98,7 +98,7 @@ def login_candidates(host: Host, view: MasterView) -> tuple[str, ...]:
     return (host.paths.kubeconfig, *filter(is_host_path, others))
 
 
-def find_login(host: Host, view: MasterView) -> str:
+def find_login(host: Host, view: HostFacts) -> str:
     """Return the first candidate that gives a login; empty if none does."""
     usable = {path for path, fault in view.needs.logins if not fault}
     return next((path for path in login_candidates(host, view) if path in usable), "")

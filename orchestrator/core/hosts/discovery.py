@@ -7,17 +7,17 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
 from orchestrator.core import timeouts
+from orchestrator.core.hosts.host_facts import HostFacts, has_started
 from orchestrator.core.hosts.network import is_address, name_of
-from orchestrator.core.hosts.questions import client_values, read_range
-from orchestrator.core.hosts.view import MasterView, has_started
+from orchestrator.core.hosts.queries import client_values, read_range
 from orchestrator.core.inventory.draft import DraftHost
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.outcome import Output
 from orchestrator.core.text import printable
-from orchestrator.etcd.kubernetes import Node, read_node
 from orchestrator.etcd.members import AnswerError
-from orchestrator.etcd.objects import ObjectError
-from orchestrator.etcd.weight import TOO_HEAVY, WEIGHT_MAX, weight
+from orchestrator.kubernetes.fields import ObjectError
+from orchestrator.kubernetes.nodes import Node, read_node
+from orchestrator.parse_limit import TOO_HEAVY, WEIGHT_MAX, weight
 
 PAGE_NODES = 50
 """A Node takes up to 50 kB: it lists the images that it has."""
@@ -32,7 +32,7 @@ Members = Mapping[str, Sequence[str]]
 """The peer URLs of each member, by its ``member_key``."""
 
 
-def nodes_look(view: MasterView, after: str = "") -> Script:
+def nodes_look(view: HostFacts, after: str = "") -> Script:
     """Return the look for a page of Nodes: those behind the name ``after``."""
     assert view.member.config is not None
     folder = f"{view.api.etcd_prefix.rstrip('/')}/minions/".encode()
@@ -64,7 +64,7 @@ def read_nodes(output: Output, after: str = "") -> tuple[tuple[Node, ...], str]:
     return tuple(nodes), last if found.count > len(found.kvs) else ""
 
 
-def members_of(view: MasterView) -> Members:
+def members_of(view: HostFacts) -> Members:
     """The members that this master knows. If its own does not answer, those of its configuration: on a cluster that
     has grown, some may be missing there."""
     if view.member.live:
@@ -91,7 +91,7 @@ class Hosts:
     workers: tuple[DraftHost, ...] = ()
 
 
-def hosts_of(view: MasterView, address: str, members: Members, nodes: Iterable[Node]) -> Hosts:
+def hosts_of(view: HostFacts, address: str, members: Members, nodes: Iterable[Node]) -> Hosts:
     """Find the role of each host. ``view`` is of the master that was asked, ``address`` where the laptop reaches it."""
     nodes = tuple(nodes)
     found = [_master(view, address, name, urls, nodes) for name, urls in members.items() if has_started(name, urls)]
@@ -104,7 +104,7 @@ def hosts_of(view: MasterView, address: str, members: Members, nodes: Iterable[N
     return Hosts(masters, (*apart, *_without_node(view, known)), workers)
 
 
-def _master(view: MasterView, address: str, member: str, urls: Sequence[str], nodes: tuple[Node, ...]) -> DraftHost:
+def _master(view: HostFacts, address: str, member: str, urls: Sequence[str], nodes: tuple[Node, ...]) -> DraftHost:
     assert view.member.config is not None
     names, aliases = [name_of(url) for url in urls], view.member.config.aliases
     found = [each for name in names for each in (*view.machine.resolves.get(name, ()), aliases.get(name, name))]
@@ -121,7 +121,7 @@ def _node_at(addresses: Collection[str], name: str, nodes: tuple[Node, ...]) -> 
     return there[0] if there else name if any(node.name == name for node in nodes) else ""
 
 
-def _without_node(view: MasterView, known: Collection[str]) -> Iterator[DraftHost]:
+def _without_node(view: HostFacts, known: Collection[str]) -> Iterator[DraftHost]:
     """The API servers on hosts without a Node: each holds a lease in etcd."""
     leases = view.member.live.api_servers if view.member.live else ()
     for number, address in enumerate(sorted(set(leases) - set(known)), 1):

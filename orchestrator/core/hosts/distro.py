@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Protocol
 
-from orchestrator.core.hosts.view import MasterView
+from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.call import Exec, Script
 
@@ -57,15 +57,15 @@ class Distro(Protocol):
         """The first look: everything that needs no knowledge of this host."""
         ...
 
-    def read_host(self, host: Host, facts: dict[str, str], clock_offset_s: float) -> MasterView:
+    def read_host(self, host: Host, facts: dict[str, str], clock_offset_s: float) -> HostFacts:
         """The first look's facts -> a view without the volume. The view's ``faults`` say what could not be read."""
         ...
 
-    def look_at_volume(self, host: Host, view: MasterView) -> Script | None:
+    def look_at_volume(self, host: Host, view: HostFacts) -> Script | None:
         """The second look, at the data volume that the first one found; None if it found none."""
         ...
 
-    def read_volume(self, view: MasterView, facts: dict[str, str]) -> MasterView:
+    def read_volume(self, view: HostFacts, facts: dict[str, str]) -> HostFacts:
         """The view, completed by the second look's facts."""
         ...
 
@@ -77,12 +77,12 @@ class Distro(Protocol):
         """The units that end with etcd or after it, in the order of stopping; those of one group together."""
         ...
 
-    def withdraw_api(self, host: Host, view: MasterView, run: str) -> Script | None:
+    def withdraw_api(self, host: Host, view: HostFacts, run: str) -> Script | None:
         """Static pods: moves the manifests of API server and controllers out of kubelet's sight; None without such.
         ``run`` names the folder where they are meanwhile."""
         ...
 
-    def withdraw_etcd(self, host: Host, view: MasterView, run: str) -> Script | None:
+    def withdraw_etcd(self, host: Host, view: HostFacts, run: str) -> Script | None:
         """Static pods: moves etcd's own manifest there; None without such."""
         ...
 
@@ -90,11 +90,11 @@ class Distro(Protocol):
         """The unit that ends the static pods' containers; empty if systemd ends everything."""
         ...
 
-    def admit(self, host: Host, view: MasterView, run: str) -> Script | None:
+    def admit(self, host: Host, view: HostFacts, run: str) -> Script | None:
         """Moves etcd's manifest alone back, before any unit is started; None if it was not moved."""
         ...
 
-    def files(self, host: Host, view: MasterView) -> tuple[str, ...]:
+    def files(self, host: Host, view: HostFacts) -> tuple[str, ...]:
         """The files and folders with which a new machine becomes this host: configuration, certificates and keys. Some
         may be missing."""
         ...
@@ -103,31 +103,31 @@ class Distro(Protocol):
         """Prints the cluster's specification as a vendor's agent has it; None without one. It may have secrets."""
         ...
 
-    def take_snapshot(self, host: Host, view: MasterView) -> Script:
+    def take_snapshot(self, host: Host, view: HostFacts) -> Script:
         """Takes a safety snapshot of the member on this host."""
         ...
 
-    def schedule(self, host: Host, view: MasterView, snapshot: str, sha256: str) -> Script:
+    def schedule(self, host: Host, view: HostFacts, snapshot: str, sha256: str) -> Script:
         """Aided strategy: has the vendor's agent schedule the restore for the next start of etcd."""
         ...
 
-    def replace_member(self, view: MasterView) -> tuple[str, Script]:
+    def replace_member(self, view: HostFacts) -> tuple[str, Script]:
         """Aided strategy: the title and the script of the step that has the vendor's agent discard one member and let
         it join the others again. The script returns before that is done."""
         ...
 
-    def start(self, host: Host, view: MasterView) -> Exec:
+    def start(self, host: Host, view: HostFacts) -> Exec:
         """Starts etcd, or the unit that starts everything else. Returns before it is up."""
         ...
 
-    def start_api(self, host: Host, view: MasterView, run: str) -> Exec | Script | None:
+    def start_api(self, host: Host, view: HostFacts, run: str) -> Exec | Script | None:
         """Starts the API server after etcd is proven; None if it starts with etcd."""
         ...
 
-    def start_controllers(self, host: Host, view: MasterView, run: str) -> Exec | Script | None:
+    def start_controllers(self, host: Host, view: HostFacts, run: str) -> Exec | Script | None:
         """Starts controller-manager and scheduler after the API server; None if they start with etcd."""
         ...
 
-    def controllers(self, host: Host, view: MasterView) -> Controllers:
+    def controllers(self, host: Host, view: HostFacts) -> Controllers:
         """Return how the host runs controller-manager and scheduler."""
         ...

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from orchestrator.core.text import whole_number
+from orchestrator.core.text import to_int
 
 QUOTA_BYTES = 2 << 30
 """etcd's quota for its database, if its configuration has none (etcd 3.4 to 3.7, server/storage/quota.go)."""
@@ -79,7 +79,7 @@ class EtcdConfig:
     def election_ms(self) -> int:
         """Its election timeout."""
         found = [flag.partition("=")[2] for flag in self.join_flags if flag.startswith("--election-timeout=")]
-        return whole_number(found[0], 1000) if found else 1000
+        return to_int(found[0], 1000) if found else 1000
 
     @property
     def membership(self) -> dict[str, str]:

@@ -7,12 +7,12 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.network import is_loopback, name_of, needs_resolving, peer_address
-from orchestrator.core.hosts.view import MasterView
 from orchestrator.core.inventory.inventory import Host
 
 
-def peer_names(masters: Mapping[str, Host], views: Mapping[str, MasterView]) -> dict[str, str]:
+def peer_names(masters: Mapping[str, Host], views: Mapping[str, HostFacts]) -> dict[str, str]:
     """Every peer's name and the address that it must resolve to. Peer URLs with an address need no name."""
     names: dict[str, str] = {}
     for name, host in masters.items():
@@ -23,7 +23,7 @@ def peer_names(masters: Mapping[str, Host], views: Mapping[str, MasterView]) -> 
     return names
 
 
-def needed_names(view: MasterView, names: Mapping[str, str]) -> dict[str, str]:
+def needed_names(view: HostFacts, names: Mapping[str, str]) -> dict[str, str]:
     """The names that must resolve to their address on this master: all but its own, if that is a loopback address
     there, as Debian writes it."""
     own = name_of(view.member.config.peer_url) if view.member.config else ""
@@ -31,7 +31,7 @@ def needed_names(view: MasterView, names: Mapping[str, str]) -> dict[str, str]:
     return {name: address for name, address in names.items() if not (name == own and is_itself)}
 
 
-def missing_names(view: MasterView, names: Mapping[str, str]) -> dict[str, str]:
+def missing_names(view: HostFacts, names: Mapping[str, str]) -> dict[str, str]:
     """The needed names that do not resolve to their address on this master."""
     found = view.machine.resolves
     return {name: address for name, address in needed_names(view, names).items() if address not in found.get(name, ())}
@@ -42,7 +42,7 @@ def block_for(missing: Mapping[str, str]) -> str:
     return "\n".join(f"{address}\t{name}" for name, address in sorted(missing.items()))
 
 
-def removable(view: MasterView, missing: Mapping[str, str]) -> bool:
+def removable(view: HostFacts, missing: Mapping[str, str]) -> bool:
     """Whether the member reaches its peers without the block: its pod resolves the names itself, or it had a quorum."""
     if view.member.config and set(missing) <= view.member.config.aliases.keys():
         return True

@@ -7,7 +7,7 @@ import re
 from collections.abc import Iterable
 from urllib.parse import urlsplit
 
-from orchestrator.core.hosts.view import MasterView
+from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.inventory import Host
 
 SSH_PORT = 22
@@ -49,17 +49,17 @@ def is_loopback(text: str) -> bool:
     return is_address(text) and ipaddress.ip_address(text).is_loopback
 
 
-def peer_address(host: Host, view: MasterView) -> str:
+def peer_address(host: Host, view: HostFacts) -> str:
     """The address at which other masters reach this one, by the best evidence."""
     return peer_addresses(host, view)[0]
 
 
-def api_addresses(host: Host, view: MasterView) -> tuple[str, ...]:
+def api_addresses(host: Host, view: HostFacts) -> tuple[str, ...]:
     """The addresses at which a host may reach its own API server. A balancer may use the port at other ones."""
     return (view.api.address,) if view.api.address else tuple(dict.fromkeys(("127.0.0.1", peer_address(host, view))))
 
 
-def peer_addresses(host: Host, view: MasterView) -> tuple[str, ...]:
+def peer_addresses(host: Host, view: HostFacts) -> tuple[str, ...]:
     """The addresses at which other masters may reach this one. More than one: nothing shows which it is.
 
     Behind a translating gateway the address that the laptop uses is not one of the host's own. Others of its own lead
@@ -89,7 +89,7 @@ def _sorted(addresses: Iterable[str]) -> tuple[str, ...]:
     return tuple(sorted(addresses, key=lambda it: (":" in it, ipaddress.ip_address(it))))
 
 
-def ssh_places(host: Host, view: MasterView, port: int) -> tuple[tuple[str, int], ...]:
+def ssh_places(host: Host, view: HostFacts, port: int) -> tuple[tuple[str, int], ...]:
     """Addresses and ports at which other masters may reach this one's sshd, the likeliest first.
 
     The laptop's address for it may be a gateway's. Loopback addresses are left out: each host reaches itself there.

@@ -13,7 +13,7 @@ from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, replace
 
 from orchestrator.core import timeouts
-from orchestrator.core.hosts.view import MasterView
+from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.model.call import Script
 
 _UID = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
@@ -28,7 +28,7 @@ class Doubt:
     look: Script
 
 
-def doubts(views: Mapping[str, MasterView]) -> Iterator[Doubt]:
+def doubts(views: Mapping[str, HostFacts]) -> Iterator[Doubt]:
     """What to ask, if a member's cluster lists fewer members than there are masters."""
     masters = {name: view for name, view in views.items() if view.member.config}
     for name, view in masters.items():
@@ -42,10 +42,10 @@ def doubts(views: Mapping[str, MasterView]) -> Iterator[Doubt]:
                 yield Doubt(name, other, look)
 
 
-def without_newborn(views: Mapping[str, MasterView], newborn: Collection[str]) -> dict[str, MasterView]:
+def without_newborn(views: Mapping[str, HostFacts], newborn: Collection[str]) -> dict[str, HostFacts]:
     """The views, without what these masters' members answer: it is true of their own clusters only."""
 
-    def silenced(view: MasterView) -> MasterView:
+    def silenced(view: HostFacts) -> HostFacts:
         return replace(view, member=replace(view.member, live=None, is_newborn=True))
 
     return {name: silenced(view) if name in newborn else view for name, view in views.items()}

@@ -16,7 +16,7 @@ from orchestrator.core.inventory.draft import Bastions, Draft, DraftHost, cluste
 from orchestrator.core.inventory.login import Login
 from orchestrator.core.inventory.ssh_arguments import Options, config_file, names_of, parse_options, take, take_jumps
 from orchestrator.core.inventory.values import is_user_name
-from orchestrator.core.text import listed
+from orchestrator.core.text import join_names
 from orchestrator.errors import UsageError
 
 CONTROL_PLANE = r"control_?planes?|masters?|controllers?"
@@ -51,7 +51,7 @@ def draft_of(inventory: Groups, name: str, distribution: str) -> tuple[Draft, tu
     """Return the inventory's draft, and a sentence for each unknown address. Raises UsageError without a master."""
     control, etcd = _with_role(inventory, CONTROL_PLANE), _with_role(inventory, ETCD)
     if not etcd and not control:
-        known = listed(sorted(inventory.groups.keys() - {"all"}))
+        known = join_names(sorted(inventory.groups.keys() - {"all"}))
         raise UsageError(f"no group names the masters (expected etcd or kube_control_plane; the file has {known})")
     roles: dict[str, str] = {}
     workers = _with_role(inventory, WORKERS)

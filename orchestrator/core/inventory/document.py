@@ -17,7 +17,7 @@ from typing import Any, NamedTuple
 from pydantic import ValidationError
 from pydantic_core import ErrorDetails
 
-from orchestrator.errors import UsageError, program
+from orchestrator.errors import UsageError, suggest_external
 from orchestrator.formats import NEWER
 
 Path = tuple[str | int, ...]
@@ -102,7 +102,7 @@ def faults_error(source: str, faults: Iterable[Fault]) -> UsageError:
     ordered = sorted(set(faults))
     lines = [fault.line(source) for fault in ordered]
     message = lines[0] if len(lines) == 1 else "\n  ".join((f"{source} has {len(lines)} faults:", *lines))
-    return UsageError(message, program("${EDITOR:-vi}", f"+{ordered[0].mark.line}", source))
+    return UsageError(message, suggest_external("${EDITOR:-vi}", f"+{ordered[0].mark.line}", source))
 
 
 def meant_truth(value: object) -> str:

@@ -12,7 +12,7 @@ from pydantic import BeforeValidator, Field, ValidationError
 from orchestrator.core.inventory.document import MarkedDocument, as_whole_number, faults_error, model_faults
 from orchestrator.core.inventory.values import LaptopPaths, Line, Lines, Name, Period, WholeNumber
 from orchestrator.errors import UsageError
-from orchestrator.etcd.frozen import Frozen
+from orchestrator.frozen import Frozen
 
 
 class BackupPolicy(Frozen):

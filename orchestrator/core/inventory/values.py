@@ -9,7 +9,7 @@ from pydantic import AfterValidator, BeforeValidator, Field, ValidationInfo, Wit
 from pydantic_core import PydanticCustomError
 
 from orchestrator.core.inventory.document import as_text, as_whole_number, meant_truth
-from orchestrator.core.text import seconds_of
+from orchestrator.core.text import parse_seconds
 from orchestrator.errors import UsageError
 
 MOST_HOSTS = 10_000
@@ -151,7 +151,7 @@ def _period(value: object) -> object:
     if isinstance(value, int):
         return value
     try:
-        return seconds_of(str(value))
+        return parse_seconds(str(value))
     except UsageError as error:
         raise ValueError(error.message) from error
 

@@ -8,7 +8,7 @@ from pydantic import Field
 
 from orchestrator.core.model.header import bind
 from orchestrator.core.model.outcome import Command
-from orchestrator.etcd.frozen import Frozen
+from orchestrator.frozen import Frozen
 
 
 class Exec(Frozen):

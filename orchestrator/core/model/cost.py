@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from enum import StrEnum
 
-from orchestrator.etcd.frozen import Frozen
-from orchestrator.etcd.registry import DEFAULT_PREFIX
+from orchestrator.frozen import Frozen
+from orchestrator.kubernetes.registry import DEFAULT_PREFIX
 
 FIRST_NAMES = 3
 VOLUMES, NODES, MASTERS = "persistentvolumes", "nodes", "masterleases"

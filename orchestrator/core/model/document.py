@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Literal
 
-from orchestrator.etcd.frozen import Frozen
+from orchestrator.frozen import Frozen
 
 
 class Document(Frozen):

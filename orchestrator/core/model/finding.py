@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from enum import StrEnum
 
-from orchestrator.etcd.frozen import Frozen
+from orchestrator.frozen import Frozen
 
 OVERRIDABLE = (
     "alarm-auth",

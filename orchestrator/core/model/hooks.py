@@ -6,7 +6,7 @@ from typing import Literal
 
 from pydantic import Field
 
-from orchestrator.etcd.frozen import Frozen
+from orchestrator.frozen import Frozen
 
 
 class Hook(Frozen):

@@ -8,8 +8,8 @@ from enum import StrEnum
 
 from orchestrator.core.model.proof import Proof
 
-ANSWER_BYTES_MAX = 8 << 20
-"""What a host may say, if it is not too heavy (`etcd/weight.py`). A page of keys, or the addresses of 10,000 Services,
+MAX_OUTPUT_BYTES = 8 << 20
+"""What a host may say, if it is not too heavy (`parse_limit.py`). A page of keys, or the addresses of 10,000 Services,
 has 2 MB."""
 
 
@@ -67,7 +67,7 @@ class Output:
         return self.stdout.decode("utf-8", "replace")
 
 
-class Ended(StrEnum):
+class ActionResult(StrEnum):
     """How an act ended, as far as the laptop can know."""
 
     DONE = "done"
@@ -78,23 +78,23 @@ class Ended(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Outcome:
+class ActionOutcome:
     """How one act ended. A host's failure is a value, never an exception. ``seen`` is the answer to a look that
     travelled with it."""
 
-    ended: Ended
+    result: ActionResult
     exit_code: int | None = None
     log: str = ""
     detail: str = ""
-    seen: Output | None = None
+    query_output: Output | None = None
 
     @property
-    def last_words(self) -> str:
+    def last_line(self) -> str:
         """The last line that the act has printed; without one, what else is known of its end."""
         return (self.log.strip().splitlines()[-1:] or [self.detail])[0]
 
 
-class ActState(StrEnum):
+class ActionState(StrEnum):
     """What a step's markers say about one attempt at it."""
 
     WAITING = "waiting"  # handed over, not yet begun
@@ -104,23 +104,23 @@ class ActState(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class ActRecord:
+class ActionRecord:
     """One attempt at one step, read from the markers on its host."""
 
     step: str
     attempt: int
-    state: ActState
+    state: ActionState
     exit_code: int | None = None
 
 
 @dataclass(frozen=True, slots=True)
-class Settled:
+class SettleResult:
     """A host's answer to settle: no act of an older attempt runs there, or the reason why it could not settle.
 
     ``fenced_by`` is the newer attempt that refused us; ``busy_with`` the step whose act still holds the lock.
     """
 
-    records: tuple[ActRecord, ...] = ()
+    records: tuple[ActionRecord, ...] = ()
     fenced_by: str = ""
     busy_with: str = ""
     failure: Failure | None = None
@@ -139,7 +139,7 @@ class Answer(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Verdict:
+class ProbeVerdict:
     """A judge's verdict on the answers to a probe.
 
     ``reasons`` is per host. ``slow`` are the hosts that are reachable, but did not answer within the time limit.
@@ -154,6 +154,6 @@ class Verdict:
     slow: tuple[str, ...] = ()
 
     @property
-    def silent(self) -> tuple[str, ...]:
+    def unreachable(self) -> tuple[str, ...]:
         """The hosts whose answer is missing."""
         return tuple(self.reasons) if self.answer is Answer.UNKNOWN else ()

@@ -22,10 +22,10 @@ from orchestrator.core.model.restored import Restored, restored_from
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.transfer.relay import Relay
 from orchestrator.etcd.details import Bump
-from orchestrator.etcd.frozen import Frozen, canonical_json
 from orchestrator.etcd.ids import ClusterIds, predict_ids
 from orchestrator.etcd.snapshot import SnapshotFacts
-from orchestrator.etcd.volumes import Volume
+from orchestrator.frozen import Frozen, canonical_json
+from orchestrator.kubernetes.volumes import Volume
 
 PLAN_FORMAT = 2
 """Format 2 adds the role `skipped` and the steps `commit.disarm`, `api.wait` and `api.controllers`."""
@@ -68,7 +68,7 @@ class Reboot(Frozen):
     timeout_s: float = 60.0
 
 
-Act = Annotated[Exec | Script | Push | Pause | Hook | LocalHook | Reboot, Field(discriminator="kind")]
+Action = Annotated[Exec | Script | Push | Pause | Hook | LocalHook | Reboot, Field(discriminator="kind")]
 
 
 class Judge(StrEnum):
@@ -81,7 +81,7 @@ class Judge(StrEnum):
     NODE = "node"  # the worker restarted and its Node is Ready by a newer lease
 
 
-class Look(Frozen):
+class Query(Frozen):
     """One question to one host."""
 
     host: str
@@ -91,9 +91,9 @@ class Look(Frozen):
 class Probe(Frozen):
     """A question with a pure judge. It is asked every ``poll_s``, must become true within ``wait_s``, and must stay
     true for ``dwell_s``, counted from the barrier of phase ``since`` if this attempt has passed it. With ``in_turn``,
-    members that serve are hashed one after another: see `engine.looks`."""
+    members that serve are hashed one after another: see `engine.probes`."""
 
-    looks: tuple[Look, ...]
+    looks: tuple[Query, ...]
     judge: Judge = Judge.EXIT
     wait_s: float = 0.0
     dwell_s: float = 0.0
@@ -115,7 +115,7 @@ class Step(Frozen):
     id: str
     host: str
     title: str
-    act: Act
+    act: Action
     requires: Probe | None = None
     done_if: Probe | None = None
     rerunnable: bool = False
@@ -239,7 +239,7 @@ class Plan(Frozen):
         """Whether this release can run the plan's steps."""
         return self.format != MIGRATED_FORMAT
 
-    def stored_as(self, text: bytes) -> Self:
+    def with_stored_bytes(self, text: bytes) -> Self:
         """Return the plan with the bytes that it was read from. Hosts and journals know a run by their sha256."""
         plan = self.model_copy()
         plan._stored = b"" if text == self.text else text

@@ -24,7 +24,7 @@ def parse_plan(text: bytes) -> Plan:
             _migrate(document)
         except (KeyError, TypeError, AttributeError) as error:
             raise FormatError("damaged: a part of the plan is missing or has the wrong type") from error
-    return validate_stored(Plan, document).stored_as(text.strip())
+    return validate_stored(Plan, document).with_stored_bytes(text.strip())
 
 
 def _migrate(plan: dict[str, Any]) -> None:

@@ -7,8 +7,8 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
 from typing import Any
 
-from orchestrator.core.hosts.api_calls import Answer
-from orchestrator.core.objects.recovery import Fate, Item
+from orchestrator.core.hosts.api_calls import ApiResponse
+from orchestrator.core.objects.recovery import Item, RecoveryAction
 
 Json = Any
 
@@ -38,10 +38,10 @@ def holders(services: Iterable[Mapping[str, Json]]) -> dict[str, str]:
     }
 
 
-def with_addresses(item: Item, stored: Mapping[str, Json], live: Answer, taken: Mapping[str, str]) -> Item:
+def with_addresses(item: Item, stored: Mapping[str, Json], live: ApiResponse, taken: Mapping[str, str]) -> Item:
     """Return a new Service with its old addresses, apart from those that are ``taken``; remark on a live one's."""
     spec = stored.get("spec") or {}
-    if item.fate is not Fate.CREATE:
+    if item.fate is not RecoveryAction.CREATE:
         present = {what for _, what in _assigned(live.body.get("spec") or {})}
         lost = [what for field, what in _assigned(spec) if field == _IPS and what not in present]
         return item.noting(f"it exists without its old {', '.join(lost)}") if lost and live.is_good else item
@@ -53,9 +53,9 @@ def with_addresses(item: Item, stored: Mapping[str, Json], live: Answer, taken: 
     return item
 
 
-def without_refused_address(item: Item, answer: Answer) -> Item | None:
+def without_refused_address(item: Item, answer: ApiResponse) -> Item | None:
     """Return the Service without the address or port that the API server refuses; None if it refuses something else."""
-    if item.key.resource != SERVICES or item.fate is not Fate.CREATE or answer.status != 422:
+    if item.key.resource != SERVICES or item.fate is not RecoveryAction.CREATE or answer.status != 422:
         return None
     assigned = dict(_assigned(item.value["spec"]))
     for cause in (answer.body.get("details") or {}).get("causes") or ():

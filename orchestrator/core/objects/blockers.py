@@ -4,18 +4,18 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
-from orchestrator.core.hosts.api_calls import Answer
+from orchestrator.core.hosts.api_calls import ApiResponse
 from orchestrator.core.objects.names import kubectl_name
 from orchestrator.core.objects.owners import live_uid
 from orchestrator.core.objects.recovery import Values
-from orchestrator.core.text import few, with_advice
+from orchestrator.core.text import truncate_list, with_advice
 from orchestrator.errors import RefusedError, UnreachableError
 
 OTHER_CLUSTER, BEING_DELETED = "other-cluster", "being-deleted"
 """Names for `--override`."""
 
 
-def check_cluster(snapshot_uid: str, live: Answer, overrides: Collection[str]) -> str:
+def check_cluster(snapshot_uid: str, live: ApiResponse, overrides: Collection[str]) -> str:
     """Compare the UIDs of the namespace kube-system. Return why this may be another cluster; empty if it is not.
 
     Raises RefusedError if it is another one, UnreachableError if the API server does not serve.
@@ -41,7 +41,7 @@ def refuse_deletion(values: Values, overrides: Collection[str]) -> None:
     times = {key: str(at) for key, it in values.items() if (at := it["metadata"].get("deletionTimestamp"))}
     if not times or BEING_DELETED in overrides:
         return
-    names = ", ".join(few([kubectl_name(key) for key in times]))
+    names = ", ".join(truncate_list([kubectl_name(key) for key in times]))
     advice = (
         f"use an earlier backup, from before {min(times.values())}; to recover only what is left in this one, add "
         f"--override {BEING_DELETED}"

@@ -5,40 +5,40 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from orchestrator.core.hosts.api_calls import Answer
+from orchestrator.core.hosts.api_calls import ApiResponse
 from orchestrator.core.objects.authored import for_apply, for_create, is_generated_token
 from orchestrator.core.objects.differences import differences
-from orchestrator.core.objects.recovery import BEING_DELETED, Fate, Item
-from orchestrator.etcd.registry import ObjectKey
+from orchestrator.core.objects.recovery import BEING_DELETED, Item, RecoveryAction
+from orchestrator.kubernetes.registry import ObjectKey
 
 Json = Any
 
 
 def decide(
-    key: ObjectKey, value: Mapping[str, Json], live: Answer, *, replaces: bool, with_status: bool = False
+    key: ObjectKey, value: Mapping[str, Json], live: ApiResponse, *, replaces: bool, with_status: bool = False
 ) -> Item:
     """Return the fate of an object that must be in the cluster, given what the cluster answers about it."""
     if live.status == 404:
-        return Item(key, Fate.CREATE, value=for_create(value, with_status=with_status))
+        return Item(key, RecoveryAction.CREATE, value=for_create(value, with_status=with_status))
     if not live.is_good:
-        return Item(key, Fate.IN_THE_WAY, live.message)
+        return Item(key, RecoveryAction.IN_THE_WAY, live.message)
     try:
         return _compare(key, for_apply(value), live.body, replaces=replaces)
     except (AttributeError, KeyError, TypeError):
-        return Item(key, Fate.IN_THE_WAY, "the API server's answer is not such an object")
+        return Item(key, RecoveryAction.IN_THE_WAY, "the API server's answer is not such an object")
 
 
 def _compare(key: ObjectKey, wanted: Mapping[str, Json], live: Mapping[str, Json], *, replaces: bool) -> Item:
     metadata = live["metadata"]
     if metadata.get("deletionTimestamp"):
-        return Item(key, Fate.IN_THE_WAY, BEING_DELETED)
+        return Item(key, RecoveryAction.IN_THE_WAY, BEING_DELETED)
     changed = tuple(it.path for it in differences(wanted, for_apply(live)))
     if not changed:
-        return Item(key, Fate.SAME)
+        return Item(key, RecoveryAction.SAME)
     why = f"{', '.join(changed)}{_last_write(metadata)}"
     if not replaces:
-        return Item(key, Fate.DIFFERS, why)
-    return Item(key, Fate.REPLACE, why, _over(wanted, live))
+        return Item(key, RecoveryAction.DIFFERS, why)
+    return Item(key, RecoveryAction.REPLACE, why, _over(wanted, live))
 
 
 def _last_write(metadata: Mapping[str, Json]) -> str:

@@ -7,7 +7,7 @@ from typing import Any
 
 from orchestrator.core.objects.authored import ACCOUNT, OF_ACCOUNT, built_in_kind
 from orchestrator.core.objects.recovery import CLAIMS, Values
-from orchestrator.etcd.registry import ObjectKey
+from orchestrator.kubernetes.registry import ObjectKey
 
 Json = Any
 

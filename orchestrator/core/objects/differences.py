@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from orchestrator.etcd.frozen import Frozen
+from orchestrator.frozen import Frozen
 
 Json = Any
 

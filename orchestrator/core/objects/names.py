@@ -7,8 +7,8 @@ from typing import Any
 
 from orchestrator.core.inventory.document import did_you_mean
 from orchestrator.errors import UsageError
-from orchestrator.etcd.api_groups import served_as
-from orchestrator.etcd.registry import OTHER, ObjectKey
+from orchestrator.kubernetes.api_groups import served_as
+from orchestrator.kubernetes.registry import OTHER, ObjectKey
 
 SHORT = {
     "cm": "configmaps",

@@ -11,8 +11,8 @@ from dataclasses import replace
 from typing import Any, NamedTuple
 from urllib.parse import quote
 
-from orchestrator.core.hosts.api_calls import Answer, Request
-from orchestrator.core.objects.recovery import WRITTEN, Fate, Item, Values
+from orchestrator.core.hosts.api_calls import ApiRequest, ApiResponse
+from orchestrator.core.objects.recovery import WRITTEN, Item, RecoveryAction, Values
 
 Json = Any
 Reference = Mapping[str, Json]
@@ -44,41 +44,45 @@ def owners_of(values: Values) -> list[Owner]:
     )
 
 
-def ask_resources(api_version: str) -> Request:
+def ask_resources(api_version: str) -> ApiRequest:
     """Return the request for the resources that an API serves."""
-    return Request("GET", f"/apis/{quote(api_version)}" if "/" in api_version else f"/api/{quote(api_version)}")
+    return ApiRequest("GET", f"/apis/{quote(api_version)}" if "/" in api_version else f"/api/{quote(api_version)}")
 
 
-def ask_owner(owner: Owner, resources: Answer) -> Request | None:
+def ask_owner(owner: Owner, resources: ApiResponse) -> ApiRequest | None:
     """Return the request for an owner, given the answer to ``ask_resources``; None if its kind is not served."""
     for it in resources.body.get("resources") or ():
         if it.get("kind") == owner.kind and "/" not in it["name"]:
             within = f"/namespaces/{quote(owner.namespace, safe='')}" if it.get("namespaced") else ""
             base = ask_resources(owner.api_version).path
-            return Request("GET", f"{base}{within}/{quote(it['name'])}/{quote(owner.name, safe='')}")
+            return ApiRequest("GET", f"{base}{within}/{quote(it['name'])}/{quote(owner.name, safe='')}")
     return None
 
 
-def live_uid(answer: Answer) -> str:
+def live_uid(answer: ApiResponse) -> str:
     """Return the UID of the object in an answer; empty if it is gone or being deleted."""
     metadata = answer.body.get("metadata") or {}
     return str(metadata.get("uid") or "") if answer.is_good and not metadata.get("deletionTimestamp") else ""
 
 
 def with_owners(
-    item: Item, stored: Mapping[str, Json], live: Answer, alive: Mapping[tuple[str, str], str], coming: Collection[str]
+    item: Item,
+    stored: Mapping[str, Json],
+    live: ApiResponse,
+    alive: Mapping[tuple[str, str], str],
+    coming: Collection[str],
 ) -> Item:
     """Return the item with the references that it had, as far as their owners exist or are recovered, too.
 
     ``alive`` has each live owner's UID by namespace and old UID; ``coming`` are the old UIDs of objects to be created.
     A live object gets its owners back if it has none, as after an interrupted recovery, or if it has their old UIDs.
     """
-    if item.fate is Fate.IN_THE_WAY:
+    if item.fate is RecoveryAction.IN_THE_WAY:
         return item
-    namespace, is_new = item.key.namespace, item.fate is Fate.CREATE
+    namespace, is_new = item.key.namespace, item.fate is RecoveryAction.CREATE
     present = [] if is_new else references(live.body)
     stale = {uid for it in present if (uid := it["uid"]) in coming or alive.get((namespace, uid), uid) != uid}
-    if not stale and (present or item.fate is Fate.DIFFERS):
+    if not stale and (present or item.fate is RecoveryAction.DIFFERS):
         return item
     lost = [it for it in references(stored) if not present or it["uid"] in stale]
     living = [{**it, "uid": alive[namespace, it["uid"]]} for it in lost if (namespace, it["uid"]) in alive]
@@ -93,7 +97,7 @@ def with_owners(
     if item.fate not in WRITTEN:
         metadata = {"name": item.key.name, "uid": live.body["metadata"]["uid"]}
         body = {"apiVersion": live.body["apiVersion"], "kind": live.body["kind"], "metadata": metadata}
-        item = replace(item, fate=Fate.RECONNECT, value=body)
+        item = replace(item, fate=RecoveryAction.RECONNECT, value=body)
     owners = [*(it for it in present if it["uid"] not in stale), *living]
     return replace(
         item, value=_owned(item.value, owners) if owners or present else item.value, later_owners=tuple(later)

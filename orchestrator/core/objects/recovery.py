@@ -10,7 +10,7 @@ from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from typing import Any
 
-from orchestrator.etcd.registry import ObjectKey
+from orchestrator.kubernetes.registry import ObjectKey
 
 Json = Any
 Values = Mapping[ObjectKey, Mapping[str, Json]]
@@ -30,7 +30,7 @@ _RANKS = {name: rank for rank, name in enumerate(_WORDS.split())}
 all others before they run. `*` is everything else."""
 
 
-class Fate(StrEnum):
+class RecoveryAction(StrEnum):
     """What becomes of an object."""
 
     CREATE = "create"
@@ -45,7 +45,7 @@ class Fate(StrEnum):
     UNREADABLE = "unreadable"
 
 
-WRITTEN = (Fate.CREATE, Fate.REPLACE, Fate.RECONNECT)
+WRITTEN = (RecoveryAction.CREATE, RecoveryAction.REPLACE, RecoveryAction.RECONNECT)
 BEING_DELETED = "it is being deleted"
 
 
@@ -54,7 +54,7 @@ class Item:
     """One object and its fate. ``why`` says more, never a value. ``value`` is what is written."""
 
     key: ObjectKey
-    fate: Fate
+    fate: RecoveryAction
     why: str = ""
     value: Mapping[str, Json] = field(default_factory=dict, repr=False)
     uid: str = ""  # in the snapshot
@@ -104,7 +104,7 @@ class Outcome:
 def in_order(items: Iterable[Item]) -> tuple[Item, ...]:
     """The items in the order in which they are written, one for each object. A volume may be wanted itself and by its
     claim: then it must be reconnected."""
-    each = {it.key: it for it in sorted(items, key=lambda it: it.fate is Fate.RECONNECT)}.values()
+    each = {it.key: it for it in sorted(items, key=lambda it: it.fate is RecoveryAction.RECONNECT)}.values()
     return tuple(sorted(each, key=lambda it: (stage_of(it), it.key)))
 
 

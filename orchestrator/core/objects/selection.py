@@ -10,8 +10,8 @@ from collections.abc import Collection, Mapping
 from typing import Any
 
 from orchestrator.core.objects.authored import ACCOUNT, OF_ACCOUNT, built_in_kind, for_apply, is_generated_token
-from orchestrator.core.objects.recovery import Fate, Values
-from orchestrator.etcd.registry import ObjectKey
+from orchestrator.core.objects.recovery import RecoveryAction, Values
+from orchestrator.kubernetes.registry import ObjectKey
 
 Json = Any
 
@@ -50,7 +50,7 @@ _LONG_LIVED = ("Canary", "ClusterServiceVersion", "DataVolume", "Rollout")
 """Kinds of Flagger, OLM, KubeVirt and Argo that report success for as long as they are in use."""
 
 
-def skipped(values: Values, live_owners: Collection[tuple[str, str]] | None = None) -> dict[ObjectKey, Fate]:
+def skipped(values: Values, live_owners: Collection[tuple[str, str]] | None = None) -> dict[ObjectKey, RecoveryAction]:
     """Return the objects to skip, with the reason.
 
     ``live_owners`` has the namespace and old UID of each owner that is in the cluster; None assumes that all are. An
@@ -65,17 +65,17 @@ def skipped(values: Values, live_owners: Collection[tuple[str, str]] | None = No
         for key, it in values.items()
         if key.resource == "services" and (it.get("spec") or {}).get("selector")
     }
-    found: dict[ObjectKey, Fate] = {}
+    found: dict[ObjectKey, RecoveryAction] = {}
     for key, value in values.items():
         uid = recreating_owner(key.resource, value).get("uid")
         has_controller = uid and (live_owners is None or uid in uids or (key.namespace, uid) in live_owners)
         has_service = key.resource == "endpoints" and (key.namespace, key.name) in selecting
         if has_ended(value):
-            found[key] = Fate.ENDED
+            found[key] = RecoveryAction.ENDED
         elif key.resource in _EXCLUDED:
-            found[key] = Fate.EXCLUDED
+            found[key] = RecoveryAction.EXCLUDED
         elif (has_controller and uid not in paused) or has_service or _is_generated(key, value):
-            found[key] = Fate.MADE_AGAIN
+            found[key] = RecoveryAction.MADE_AGAIN
     return found
 
 

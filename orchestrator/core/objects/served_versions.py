@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from orchestrator.core.hosts.api_calls import Answer
+from orchestrator.core.hosts.api_calls import ApiResponse
 
 Json = Any
 
@@ -22,7 +22,7 @@ def group_of(value: Mapping[str, Json]) -> str:
     return str(value["apiVersion"]).rpartition("/")[0]
 
 
-def in_served_version(value: Mapping[str, Json], group: Answer | None) -> dict[str, Json]:
+def in_served_version(value: Mapping[str, Json], group: ApiResponse | None) -> dict[str, Json]:
     """The object with the version of its group that is preferred, if its own is not served. ``group`` is the API
     server's answer about the group.
 

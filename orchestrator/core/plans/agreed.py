@@ -15,18 +15,18 @@ from __future__ import annotations
 import math
 from collections.abc import Collection, Mapping, Sequence
 
-from orchestrator.core.hosts.view import Claim
+from orchestrator.core.hosts.host_facts import Claim
 from orchestrator.core.inventory.declared import VolumesHook
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.call import Exec
 from orchestrator.core.model.hooks import Hook, LocalHook
-from orchestrator.core.model.outcome import ActRecord
+from orchestrator.core.model.outcome import ActionRecord
 from orchestrator.core.model.plan import Plan, Reboot
 from orchestrator.core.model.step_name import PhaseName, phase_of
 from orchestrator.core.plans.leave_out import leave_out
 from orchestrator.core.scripts import Scripts, calls_of
-from orchestrator.core.text import listed, quoted
-from orchestrator.errors import HaltedError, ours
+from orchestrator.core.text import join_names, shell_line
+from orchestrator.errors import HaltedError, suggest_command
 
 _PROGRAMS = frozenset(("systemctl", "test", "true"))
 """The programs that a plan runs without a script."""
@@ -61,7 +61,7 @@ def agreed_plan(told: Mapping[str, Plan | None], without: Collection[str]) -> Pl
         others = {host for host, it in rests.items() if not _is_same(rest, it)}
         if rest and (not others or (2 * len(others) < len(rests) and others.isdisjoint(rest.masters))):
             return rest
-    raise HaltedError(f"the masters have different plans: {'; '.join(_variants(rests))}", ours("status"))
+    raise HaltedError(f"the masters have different plans: {'; '.join(_variants(rests))}", suggest_command("status"))
 
 
 def likely_plan(told: Mapping[str, Plan | None]) -> Plan | None:
@@ -89,10 +89,12 @@ def _variants(told: Mapping[str, Plan | None]) -> list[str]:
     for host, plan in told.items():
         gone = [it.name for it in plan.inventory.left_out] if plan else []
         what = (
-            f"{plan.sha256[:12]}{f' (--without {listed(gone)})' if gone else ''}" if plan else "one that is unreadable"
+            f"{plan.sha256[:12]}{f' (--without {join_names(gone)})' if gone else ''}"
+            if plan
+            else "one that is unreadable"
         )
         hosts.setdefault(what, []).append(host)
-    return [f"{listed(names)} {'has' if len(names) == 1 else 'have'} {what}" for what, names in hosts.items()]
+    return [f"{join_names(names)} {'has' if len(names) == 1 else 'have'} {what}" for what, names in hosts.items()]
 
 
 def foreign_policy(plan: Plan, inventory: Inventory) -> tuple[str, ...]:
@@ -110,9 +112,11 @@ def foreign_parts(plan: Plan, inventory: Inventory, scripts: Scripts) -> tuple[s
     found += foreign_policy(plan, inventory)
     acts = [step.act for phase in plan.phases for step in phase.steps]
     hooked = [act for act in acts if isinstance(act, Hook | LocalHook)]
-    found += [f"the hook {quoted(it.argv)}" for it in hooked if it.argv not in hooks or not all(map(_is_told, it.env))]
+    found += [
+        f"the hook {shell_line(it.argv)}" for it in hooked if it.argv not in hooks or not all(map(_is_told, it.env))
+    ]
     programs = [it for it in (*calls_of(plan.phases), *acts) if isinstance(it, Exec | Reboot)]
-    found += [f"the program {quoted(it.argv)}" for it in programs if it.argv[0] not in _PROGRAMS]
+    found += [f"the program {shell_line(it.argv)}" for it in programs if it.argv[0] not in _PROGRAMS]
     return tuple(dict.fromkeys(found))
 
 
@@ -121,7 +125,7 @@ def _is_told(name: str) -> bool:
     return name.startswith("ORCHESTRATOR_")
 
 
-def credible(plan: Plan, records: Mapping[str, Sequence[ActRecord]]) -> dict[str, tuple[ActRecord, ...]]:
+def credible(plan: Plan, records: Mapping[str, Sequence[ActionRecord]]) -> dict[str, tuple[ActionRecord, ...]]:
     """The markers that count: a worker's are about its own restart, and tell nothing about the masters."""
     stopped = {host.name for host in plan.inventory.stopped}
     return {

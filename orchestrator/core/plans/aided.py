@@ -10,15 +10,15 @@ from dataclasses import dataclass
 from types import MappingProxyType
 
 from orchestrator.core import timeouts
+from orchestrator.core.backups.locations import OnHost
 from orchestrator.core.hosts.distro import Distro
-from orchestrator.core.hosts.questions import peer_values
+from orchestrator.core.hosts.queries import peer_values
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.plan import Step
 from orchestrator.core.model.restored import Restored, restored_from
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.plans.master import Master
 from orchestrator.core.plans.steps import folder_of, look, one, push_step, script_step
-from orchestrator.core.snapshots.locations import OnHost
 from orchestrator.etcd.snapshot import SnapshotFacts
 
 

@@ -10,9 +10,9 @@ from dataclasses import dataclass
 
 from orchestrator.core import timeouts
 from orchestrator.core.hosts.distro import Distro
-from orchestrator.core.hosts.questions import api_values
+from orchestrator.core.hosts.queries import api_values
 from orchestrator.core.model.header import Values
-from orchestrator.core.model.plan import Look, Probe, Step
+from orchestrator.core.model.plan import Probe, Query, Step
 from orchestrator.core.model.step_name import StepName
 from orchestrator.core.plans.master import ApiHost, Master
 from orchestrator.core.plans.steps import call_step, folder_of, look, script_step
@@ -42,7 +42,7 @@ class ApiStart:
 
     def barrier(self, machines: Iterable[Master | ApiHost]) -> Probe | None:
         """Ask whether each API server is ready and the controllers run; None without API servers."""
-        looks = tuple(self._look(machine) for machine in machines if machine.view.api.is_there)
+        looks = tuple(self._look(machine) for machine in machines if machine.view.api.is_installed)
         return Probe(looks=looks, wait_s=timeouts.READY_WAIT_S) if looks else None
 
     def lifts(self, machine: Master | ApiHost) -> str:
@@ -61,7 +61,7 @@ class ApiStart:
             rerunnable=True,
         )
 
-    def _look(self, machine: Master | ApiHost) -> Look:
+    def _look(self, machine: Master | ApiHost) -> Query:
         """One look asks both, so that it can travel with the host's steps."""
         controllers = self.distro.controllers(machine.host, machine.view)
         names = {"controller_pods": " ".join(controllers.pods), "controller_units": " ".join(controllers.units)}
@@ -72,4 +72,4 @@ class ApiStart:
         }
         question = "the API server on this host says that it is ready"
         question += ", and controller-manager and scheduler run" if any(names.values()) else ""
-        return Look(host=machine.name, call=look(API_READY, values, question))
+        return Query(host=machine.name, call=look(API_READY, values, question))

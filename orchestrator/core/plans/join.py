@@ -12,7 +12,7 @@ from dataclasses import dataclass
 
 from orchestrator.core import timeouts
 from orchestrator.core.hosts.distro import Distro
-from orchestrator.core.hosts.view import MasterView
+from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.plan import Phase, Probe, Step, ToolFile
 from orchestrator.core.model.step_name import PhaseName, StepName
@@ -27,7 +27,7 @@ class Join:
     """Plans the join of the member of ``host``."""
 
     inventory: Inventory
-    views: Mapping[str, MasterView]
+    views: Mapping[str, HostFacts]
     distro: Distro
     run: str
     laptop: str

@@ -15,9 +15,9 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.network import is_loopback, name_of, port_of
 from orchestrator.core.hosts.static_pods import CONTROLLERS, Part
-from orchestrator.core.hosts.view import MasterView
 from orchestrator.core.inventory.declared import LateMaster
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.plan import Phase
@@ -68,14 +68,14 @@ def _is_self_contained(master: Master) -> bool:
     )
 
 
-def _api_servers_of(part: Part, view: MasterView) -> Sequence[str]:
+def _api_servers_of(part: Part, view: HostFacts) -> Sequence[str]:
     flags = dict(flag for pod in view.pods if pod.part is part for flag in pod.flags)
     if "master" in flags:  # it overrides the kubeconfig
         return [flags["master"]]
     return [url for path, url in view.needs.servers if path == flags.get("kubeconfig")]
 
 
-def _are_here(urls: Sequence[str], bound: str, port: int, view: MasterView) -> bool:
+def _are_here(urls: Sequence[str], bound: str, port: int, view: HostFacts) -> bool:
     """Whether there are URLs, and all lead to the server at that port of this host. If it is ``bound`` to one address,
     a proxy to other hosts may have the same port at another one."""
 

@@ -12,17 +12,17 @@ from dataclasses import dataclass
 from types import MappingProxyType
 
 from orchestrator.core import timeouts
+from orchestrator.core.backups.locations import OnHost
 from orchestrator.core.hosts.etcd_tools import Tool, ToolPlace, best_tool
+from orchestrator.core.hosts.host_facts import owner_of
 from orchestrator.core.hosts.needs import full_name
-from orchestrator.core.hosts.questions import client_values
-from orchestrator.core.hosts.view import owner_of
+from orchestrator.core.hosts.queries import client_values
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.plan import Push, Step, ToolFile
 from orchestrator.core.model.restored import Restored, restored_from
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.plans.master import Master
 from orchestrator.core.plans.steps import folder_of, look, one, push_step, script_step
-from orchestrator.core.snapshots.locations import OnHost
 from orchestrator.etcd.details import Bump
 from orchestrator.etcd.ids import predict_ids
 from orchestrator.etcd.snapshot import SnapshotFacts

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from typing import Protocol, TypeVar
 
 from orchestrator.core.hosts.etcd_config import EtcdConfig
-from orchestrator.core.hosts.view import MasterView
+from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.inventory import Host, Inventory
 
 
@@ -17,7 +17,7 @@ class Master:
     """One master with what the planner needs to know of it."""
 
     host: Host
-    view: MasterView
+    view: HostFacts
     etcd: EtcdConfig
     run: str
 
@@ -99,7 +99,7 @@ class ApiHost:
     """A host with an API server and without an etcd member. It is stopped, held and started with the masters."""
 
     host: Host
-    view: MasterView
+    view: HostFacts
 
     @property
     def name(self) -> str:
@@ -155,12 +155,12 @@ class Claimant(Named, Protocol):
 Machine = TypeVar("Machine", Master, ApiHost, Master | ApiHost)
 
 
-def api_hosts_of(inventory: Inventory, views: Mapping[str, MasterView]) -> tuple[ApiHost, ...]:
+def api_hosts_of(inventory: Inventory, views: Mapping[str, HostFacts]) -> tuple[ApiHost, ...]:
     """The hosts with an API server alone; empty if the masters have the API servers."""
     return tuple(ApiHost(host, views[host.name]) for host in inventory.api_hosts)
 
 
-def masters_of(inventory: Inventory, views: Mapping[str, MasterView], run: str) -> tuple[Master, ...]:
+def masters_of(inventory: Inventory, views: Mapping[str, HostFacts], run: str) -> tuple[Master, ...]:
     """All masters of the inventory. Their configurations are known: an unreadable one blocks the plan."""
     found = []
     for host in inventory.masters:

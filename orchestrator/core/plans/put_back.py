@@ -9,6 +9,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
 from orchestrator.core import timeouts
+from orchestrator.core.backups.catalog import FileFacts
 from orchestrator.core.inventory.inventory import Inventory, Role
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.header import Values
@@ -16,8 +17,7 @@ from orchestrator.core.model.plan import Order, Phase, Push, Step
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.plans.master import BareHost
 from orchestrator.core.plans.steps import all_of, claim_phase, is_ours, look, one, script_step
-from orchestrator.core.snapshots.backups import FileFacts
-from orchestrator.core.text import count
+from orchestrator.core.text import pluralize
 
 
 @dataclass(frozen=True, slots=True)
@@ -82,7 +82,7 @@ class PutBack:
         return script_step(
             StepName.COMMIT_FILES,
             host,
-            f"write {count(len(change.paths), 'path')}; what is there gets a name with the run's id",
+            f"write {pluralize(len(change.paths), 'path')}; what is there gets a name with the run's id",
             {
                 "from": host.files,
                 "units": " ".join(change.units),

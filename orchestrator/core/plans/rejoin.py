@@ -13,10 +13,10 @@ from dataclasses import dataclass
 
 from orchestrator.core import timeouts
 from orchestrator.core.hosts.distro import Distro
+from orchestrator.core.hosts.host_facts import owner_of
 from orchestrator.core.hosts.needs import program_values
 from orchestrator.core.hosts.network import peer_address
-from orchestrator.core.hosts.questions import client_values, peer_values
-from orchestrator.core.hosts.view import owner_of
+from orchestrator.core.hosts.queries import client_values, peer_values
 from orchestrator.core.model.call import Exec
 from orchestrator.core.model.plan import Order, Phase, Probe, Push, Step, ToolFile
 from orchestrator.core.model.step_name import PhaseName, StepName

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 from orchestrator.core import timeouts
+from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.hostsfile import block_for, missing_names, needed_names, peer_names
-from orchestrator.core.hosts.view import MasterView
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.plan import Phase
 from orchestrator.core.model.step_name import PhaseName, StepName
@@ -14,7 +14,7 @@ from orchestrator.core.plans.master import Master
 from orchestrator.core.plans.steps import all_of, look, make_phase, script_step
 
 
-def resolve_phase(masters: Sequence[Master], views: Mapping[str, MasterView]) -> Phase:
+def resolve_phase(masters: Sequence[Master], views: Mapping[str, HostFacts]) -> Phase:
     """The barrier asks every master to resolve every peer to the address of its host."""
     names = peer_names({master.name: master.host for master in masters}, views)
     steps = tuple(

@@ -6,13 +6,14 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
 from orchestrator.core import timeouts
+from orchestrator.core.backups.locations import OnHost
 from orchestrator.core.hosts.distro import Distro
+from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.hostsfile import missing_names, peer_names, removable
-from orchestrator.core.hosts.questions import client_values, peer_values
-from orchestrator.core.hosts.view import MasterView
+from orchestrator.core.hosts.queries import client_values, peer_values
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.call import Exec, Script
-from orchestrator.core.model.plan import Judge, Look, Phase, Probe, Step, StrategyName, ToolFile
+from orchestrator.core.model.plan import Judge, Phase, Probe, Query, Step, StrategyName, ToolFile
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.plans.aided import Aided
 from orchestrator.core.plans.api import ApiStart
@@ -37,7 +38,6 @@ from orchestrator.core.plans.steps import (
 from orchestrator.core.plans.strategy import Strategy
 from orchestrator.core.plans.volumes import Occasion, volumes_phase
 from orchestrator.core.plans.workers import workers_phase
-from orchestrator.core.snapshots.locations import OnHost
 from orchestrator.core.transfer.chains import LAPTOP
 from orchestrator.core.transfer.relay import Relay, relay_note
 from orchestrator.etcd.details import Bump
@@ -70,7 +70,7 @@ class Restore:
     """Plans one restore. All inputs and results are values."""
 
     inventory: Inventory
-    views: Mapping[str, MasterView]
+    views: Mapping[str, HostFacts]
     distro: Distro
     strategy: Strategy
     run: str
@@ -183,7 +183,7 @@ class Restore:
         steps = [step for master in self.masters for step in self._start_steps(master)]
         barrier = Probe(
             looks=tuple(
-                Look(host=master.name, call=self._proof(master, master.etcd.gateway_url)) for master in self.masters
+                Query(host=master.name, call=self._proof(master, master.etcd.gateway_url)) for master in self.masters
             ),
             judge=Judge.AGREE,
             wait_s=timeouts.PROVEN_WAIT_S,
@@ -205,7 +205,7 @@ class Restore:
             title="start the member, and prove that it is restored",
             act=self._start_act(master),
             done_if=Probe(
-                looks=(Look(host=master.name, call=self._proof(master, client_url="")),),
+                looks=(Query(host=master.name, call=self._proof(master, client_url="")),),
                 judge=Judge.MEMBER,
                 wait_s=timeouts.PROVEN_WAIT_S,
                 expect=self._expect,
@@ -249,7 +249,7 @@ class Restore:
         steps += [step for host in self.api_hosts for step in api.steps(host)]
         started = any(step.name == StepName.API_START for step in steps)
         note = "" if started else "the agent starts them with etcd; this phase only waits"
-        if not any(machine.view.api.is_there for machine in self.machines):
+        if not any(machine.view.api.is_installed for machine in self.machines):
             note = "no API server found: start the API servers yourself, now that etcd is restored"
         return make_phase(PhaseName.API, tuple(steps), barrier=api.barrier(self.machines), note=note)
 

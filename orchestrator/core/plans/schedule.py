@@ -7,13 +7,13 @@ import posixpath
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from orchestrator.core.hosts.view import MasterView
+from orchestrator.core.backups.schedules import paths_of
+from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.plan import Phase, Step
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.plans.master import Master, masters_of
 from orchestrator.core.plans.steps import claim_phase, look, one, release_step, script_step
-from orchestrator.core.snapshots.schedules import paths_of
 
 
 @dataclass(frozen=True, slots=True)
@@ -21,7 +21,7 @@ class Scheduling:
     """Plans a schedule. ``wanted`` has the text of every file by path, for each host that must change."""
 
     inventory: Inventory
-    views: Mapping[str, MasterView]
+    views: Mapping[str, HostFacts]
     wanted: Mapping[str, Mapping[str, str]]
     run: str
     laptop: str

@@ -8,10 +8,10 @@ from dataclasses import dataclass
 from orchestrator.core import timeouts
 from orchestrator.core.hosts.distro import Distro
 from orchestrator.core.hosts.etcd_config import EtcdConfig
+from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.network import api_addresses, peer_address, port_of
-from orchestrator.core.hosts.questions import client_values
+from orchestrator.core.hosts.queries import client_values
 from orchestrator.core.hosts.sockets import socket_pattern
-from orchestrator.core.hosts.view import MasterView
 from orchestrator.core.inventory.inventory import Host, Inventory
 from orchestrator.core.model.call import Exec, Script
 from orchestrator.core.model.header import Values
@@ -62,7 +62,7 @@ class Services:
             StepName.STOP_PROCESSES,
             machine,
             f"end API server and controllers: {how}",
-            {"port": str(machine.view.api.port) if machine.view.api.is_there else ""},
+            {"port": str(machine.view.api.port) if machine.view.api.is_installed else ""},
             seconds,
             self.distro.ender(machine.host),
             done_if=one(machine, self.quiet(machine)),
@@ -189,7 +189,7 @@ class Services:
         host, view = machine.host, machine.view
         own = frozenset(("127.0.0.1", peer_address(host, view)))
         patterns = [socket_pattern(own, self.distro.controller_ports)]
-        if view.api.is_there:
+        if view.api.is_installed:
             patterns.append(socket_pattern(frozenset(api_addresses(host, view)), (view.api.port,)))
         if etcd:
             patterns.append(socket_pattern(own | {etcd.address}, (port_of(etcd.peer_url), port_of(etcd.client_url))))
@@ -209,7 +209,7 @@ class Services:
         yield script_step(StepName.RELEASE_HOLD, machine, "remove the drop-ins", values, rerunnable=True)
 
 
-def quorum_is_lost(inventory: Inventory, views: Mapping[str, MasterView]) -> bool:
+def quorum_is_lost(inventory: Inventory, views: Mapping[str, HostFacts]) -> bool:
     """Whether too few members run for a quorum. One that runs but refuses our certificate may be part of one."""
     members = [views[host.name].member for host in inventory.masters]
     running = sum(bool(member.live or member.refusal) for member in members)

@@ -6,14 +6,14 @@ from collections.abc import Callable, Iterable
 from typing import TypeVar
 
 from orchestrator.core import timeouts
-from orchestrator.core.hosts.questions import client_values, peer_values
+from orchestrator.core.backups.locations import OnHost
+from orchestrator.core.hosts.queries import client_values, peer_values
 from orchestrator.core.model.call import Call, Exec, Script
 from orchestrator.core.model.header import Values
-from orchestrator.core.model.plan import Judge, Look, Order, Phase, Probe, Push, Step
+from orchestrator.core.model.plan import Judge, Order, Phase, Probe, Push, Query, Step
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.plans.master import ApiHost, Claimant, Master, Named
 from orchestrator.core.runs.phases import PHASES
-from orchestrator.core.snapshots.locations import OnHost
 from orchestrator.etcd.snapshot import SnapshotFacts
 
 Target = TypeVar("Target", bound=Named)
@@ -120,13 +120,13 @@ def folder_of(master: Master | ApiHost, run: str, step: str) -> str:
 
 
 def one(master: Named, call: Call, *, wait_s: float = 0.0) -> Probe:
-    return Probe(looks=(Look(host=master.name, call=call),), wait_s=wait_s)
+    return Probe(looks=(Query(host=master.name, call=call),), wait_s=wait_s)
 
 
 def all_of(
     masters: Iterable[Target], call: Callable[[Target], Exec | Script], *, wait_s: float = 0.0, dwell_s: float = 0.0
 ) -> Probe:
-    looks = tuple(Look(host=master.name, call=call(master)) for master in masters)
+    looks = tuple(Query(host=master.name, call=call(master)) for master in masters)
     return Probe(looks=looks, wait_s=wait_s, dwell_s=dwell_s)
 
 
@@ -137,7 +137,7 @@ def joined(*probes: Probe) -> Probe:
 
 def equal(masters: Iterable[Master], expect: dict[str, str], *, serving: bool = False) -> Probe:
     """Ask whether the members have equal data and a quorum. A hash blocks the writes of ``serving`` members."""
-    looks = tuple(Look(host=master.name, call=_agree(master, "none" if serving else "")) for master in masters)
+    looks = tuple(Query(host=master.name, call=_agree(master, "none" if serving else "")) for master in masters)
     return Probe(looks=looks, judge=Judge.EQUAL, wait_s=timeouts.PROVEN_WAIT_S, expect=expect, in_turn=serving)
 
 

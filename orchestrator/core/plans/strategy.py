@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Protocol
 
+from orchestrator.core.backups.locations import OnHost
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.plan import Step
 from orchestrator.core.model.restored import Restored
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.plans.master import Master
-from orchestrator.core.snapshots.locations import OnHost
 from orchestrator.etcd.snapshot import SnapshotFacts
 
 

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence, Sized
 
+from orchestrator.core.backups.locations import OnHost
 from orchestrator.core.checks import WAL_BYTES
 from orchestrator.core.checks.bump import AUTO_REVISIONS
-from orchestrator.core.hosts.view import MasterView
+from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.declared import Restart
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.plan import Estimate, MasterFacts, StrategyName
-from orchestrator.core.snapshots.locations import OnHost
-from orchestrator.core.text import count, listed, printable
+from orchestrator.core.text import join_names, pluralize, printable
 from orchestrator.core.timeouts import RESTART_S
 from orchestrator.core.transfer.chains import LAPTOP
 from orchestrator.core.transfer.relay import Relay, copies_sent
@@ -23,7 +23,7 @@ UPLINK_BYTES_PER_S = 50_000_000 // 8
 REBOOT_S = 120
 
 
-def facts_of(inventory: Inventory, views: Mapping[str, MasterView]) -> tuple[MasterFacts, ...]:
+def facts_of(inventory: Inventory, views: Mapping[str, HostFacts]) -> tuple[MasterFacts, ...]:
     """The binding facts: if one of them changes, a saved plan is stale."""
     found = []
     for host in inventory.masters:
@@ -48,13 +48,13 @@ def facts_of(inventory: Inventory, views: Mapping[str, MasterView]) -> tuple[Mas
     return tuple(found)
 
 
-def _peer_urls(view: MasterView) -> tuple[str, ...]:
+def _peer_urls(view: HostFacts) -> tuple[str, ...]:
     """The peer URLs in the running cluster, sorted; empty if the member does not answer."""
     members = view.member.live.members.values() if view.member.live else ()
     return tuple(sorted(url for urls in members for url in urls))
 
 
-def restored_members(inventory: Inventory, views: Mapping[str, MasterView], strategy: StrategyName) -> dict[str, str]:
+def restored_members(inventory: Inventory, views: Mapping[str, HostFacts], strategy: StrategyName) -> dict[str, str]:
     """The peer URLs of the members that the restored cluster lists, by name. The manual strategy lists the masters that
     it restores; the vendor's agent lists every member of the manifests, also lost ones."""
     known = [etcd for host in inventory.masters if (etcd := views[host.name].member.config)]
@@ -78,21 +78,21 @@ def never_start(inventory: Inventory, strategy: StrategyName, members: Sized = (
 def _size_words(left: int, listed_members: int) -> str:
     """How large the restored cluster is, and what that means until lost masters join again."""
     spare = left - listed_members // 2 - 1
-    means = f"it survives the loss of {count(spare, 'member')}" if spare > 0 else "if one more fails, etcd stops"
+    means = f"it survives the loss of {pluralize(spare, 'member')}" if spare > 0 else "if one more fails, etcd stops"
     of = f" of {listed_members}" if listed_members > left else ""
-    return f"redundancy: until others join, the restored cluster has {count(left, 'member')}{of}; {means}"
+    return f"redundancy: until others join, the restored cluster has {pluralize(left, 'member')}{of}; {means}"
 
 
 def _apart_words(gone: Sequence[str], left: int) -> str:
     """The restored members refuse an old one: its cluster id differs. A majority of old ones needs nobody else."""
-    names, they = listed(gone), "it on its old disk" if len(gone) == 1 else "them on their old disks"
+    names, they = join_names(gone), "it on its old disk" if len(gone) == 1 else "them on their old disks"
     text = f"{names} {'is' if len(gone) == 1 else 'are'} left out: never start {they}"
     if len(gone) > left:
         return f"{text}. Together they are a quorum of the old cluster, and would serve its old data beside this one"
     return f"{text}. The restored cluster refuses old members, but their API servers would show old data"
 
 
-def lost(snapshot: SnapshotFacts, views: Mapping[str, MasterView]) -> tuple[str, ...]:
+def lost(snapshot: SnapshotFacts, views: Mapping[str, HostFacts]) -> tuple[str, ...]:
     """What the cluster loses: everything since the snapshot was taken."""
     newest = max((view.member.revision for view in views.values()), default=0)
     if not newest:
@@ -117,7 +117,7 @@ _AFTERWARDS = {
 def tenants_lost(tenants: Mapping[str, int]) -> tuple[str, ...]:
     """What others lose that keep their data in the same etcd, and what makes them read it again."""
     return tuple(
-        f"what others keep in this etcd since then: {printable(folder)} ({count(keys, 'key')}); after the restore, "
+        f"what others keep in this etcd since then: {printable(folder)} ({pluralize(keys, 'key')}); after the restore, "
         + _AFTERWARDS.get(folder, "restart what uses it")
         for folder, keys in tenants.items()
     )
@@ -126,7 +126,7 @@ def tenants_lost(tenants: Mapping[str, int]) -> tuple[str, ...]:
 def estimate(
     inventory: Inventory,
     snapshot: SnapshotFacts,
-    views: Mapping[str, MasterView],
+    views: Mapping[str, HostFacts],
     strategy: StrategyName = "aided",
     *,
     origin: OnHost | None = None,

@@ -15,7 +15,7 @@ from orchestrator.core.model.plan import Pause, Phase, Probe, Step
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.plans.master import Master
 from orchestrator.core.plans.steps import make_phase
-from orchestrator.core.text import quoted
+from orchestrator.core.text import shell_line
 from orchestrator.etcd.snapshot import SnapshotFacts
 
 ANSWER_FLAG = "--volumes-done"
@@ -52,7 +52,7 @@ def volumes_phase(
     """The phase of a restore. ``held``: every master is still down."""
     if isinstance(policy, VolumesHook):
         steps = hook_steps(StepName.VOLUMES_HOOK, policy.hook, policy, masters, masters, occasion)
-        back = f"run {quoted(policy.undo)}" if policy.undo else "ask you to undo what the hook did"
+        back = f"run {shell_line(policy.undo)}" if policy.undo else "ask you to undo what the hook did"
         note = f"{hook_note(steps)}. An abort or a rollback will {back}"
         return make_phase(PhaseName.VOLUMES, steps, requires=held, note=note)
     if policy is not Volumes.PAUSE:
@@ -78,7 +78,7 @@ def hook_steps(
 ) -> tuple[Step, ...]:
     """A step for each master of ``where``, or a single one on the laptop, which counts as the first master's step."""
     common = occasion.environment(masters)
-    undo = f"run {quoted(policy.undo)}" if policy.undo else "the operator's own"
+    undo = f"run {shell_line(policy.undo)}" if policy.undo else "the operator's own"
     steps = []
     for master in where:
         act: Hook | LocalHook = LocalHook(argv=argv, env=common, timeout_s=policy.timeout_s, answer_flag=ANSWER_FLAG)
@@ -89,7 +89,7 @@ def hook_steps(
             Step(
                 id=f"{name}/{master.name}",
                 host=master.name,
-                title=f"run {quoted(argv)}",
+                title=f"run {shell_line(argv)}",
                 act=act,
                 rerunnable=policy.rerunnable,
                 undo=undo,

@@ -3,6 +3,11 @@
 Without a revision bump, whatever watches the cluster must end, not kubelets alone: it remembers newer revisions than
 the cluster has, gets no error, and misses changes (`core.checks.bump`). So containers of pods that outlive the restore
 on masters end here too. kubelet stays up meanwhile, so no Node becomes NotReady and no pod is evicted.
+
+Plans the workers of a resumed run again, if the operator has corrected the inventory since.
+
+The plan on the hosts stays as it is. The result is valid for one attempt; a worker's markers keep their names, so a
+worker that is done stays done.
 """
 
 from __future__ import annotations
@@ -12,18 +17,20 @@ from dataclasses import dataclass
 
 from orchestrator.core import timeouts
 from orchestrator.core.hosts.distro import Distro
-from orchestrator.core.hosts.questions import api_values, client_values
-from orchestrator.core.hosts.view import MasterView
+from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.hosts.queries import api_values, client_values
 from orchestrator.core.inventory.declared import Restart
-from orchestrator.core.inventory.inventory import Host, Inventory
+from orchestrator.core.inventory.inventory import Host, Inventory, Role
 from orchestrator.core.model.call import Script
-from orchestrator.core.model.plan import Act, Judge, Look, Order, Phase, Probe, Reboot, Step
+from orchestrator.core.model.plan import Action, Judge, Order, Phase, Plan, Probe, Query, Reboot, Step
 from orchestrator.core.model.step_name import PhaseName, StepName
+from orchestrator.core.plans.leave_out import fit_quorum
 from orchestrator.core.plans.master import masters_of
 from orchestrator.core.plans.services import units_of
 from orchestrator.core.plans.steps import claim_phase, look, make_phase, release_step
 from orchestrator.core.plans.strategy import Strategy
 from orchestrator.core.runs.phases import PHASES
+from orchestrator.core.scripts import used_by
 
 STEP = StepName.WORKERS_RESTART
 REBOOT_TITLE = "reboot the workers, without a drain"
@@ -35,7 +42,7 @@ class Workers:
     ``watches_are_stale``: the cluster's revision has gone back."""
 
     inventory: Inventory
-    views: Mapping[str, MasterView]
+    views: Mapping[str, HostFacts]
     distro: Distro
     run: str
     with_masters: bool
@@ -74,7 +81,7 @@ class Workers:
                 host=host.name,
                 title="end the containers that have outlived the restore; kubelet starts them again",
                 act=Script(file="workers/pods.sh", timeout_s=self._grace_s),
-                done_if=Probe(looks=(Look(host=host.name, call=renewed),), wait_s=timeouts.MARK_S),
+                done_if=Probe(looks=(Query(host=host.name, call=renewed),), wait_s=timeouts.MARK_S),
                 rerunnable=True,
             )
 
@@ -102,7 +109,7 @@ class Workers:
             title=title,
             act=act,
             done_if=Probe(
-                looks=(Look(host=worker.name, call=restarted), *self._node_looks(worker)),
+                looks=(Query(host=worker.name, call=restarted), *self._node_looks(worker)),
                 judge=Judge.NODE,
                 wait_s=policy.ready_timeout_s,
                 poll_s=poll_s,
@@ -110,14 +117,14 @@ class Workers:
             rerunnable=True,
         )
 
-    def _node_looks(self, worker: Host) -> Iterator[Look]:
+    def _node_looks(self, worker: Host) -> Iterator[Query]:
         for host in self.inventory.stopped:
             view = self.views.get(host.name)
             if view is None:
                 continue
             member = client_values(view.member.config) if view.member.config else {}
             values = {"node": worker.node, "prefix": view.api.etcd_prefix, **member, **api_values(host, view, self.run)}
-            yield Look(host=host.name, call=look("workers/is_node_ready.sh", values))
+            yield Query(host=host.name, call=look("workers/is_node_ready.sh", values))
 
     def _how(self, worker: Host) -> Restart:
         """The policy. If the distribution relies on the runtime to end containers with old watches, and this worker's
@@ -127,7 +134,7 @@ class Workers:
         must_end = self.watches_are_stale and self.distro.restart_ends_pods and survive
         return Restart.PODS if restart is Restart.SERVICES and must_end else restart
 
-    def _act(self, worker: Host) -> tuple[str, Act]:
+    def _act(self, worker: Host) -> tuple[str, Action]:
         if self._how(worker) is Restart.REBOOT:
             return "reboot, without a drain", Reboot()
         units, ends_pods = units_of(self.distro, worker), self._how(worker) is Restart.PODS
@@ -148,7 +155,7 @@ def outlives(inventory: Inventory, distro: Distro) -> bool:
 
 
 def workers_phase(
-    inventory: Inventory, views: Mapping[str, MasterView], distro: Distro, run: str, strategy: Strategy
+    inventory: Inventory, views: Mapping[str, HostFacts], distro: Distro, run: str, strategy: Strategy
 ) -> Phase:
     """The phase of a restore by that strategy."""
     is_bumped = strategy.expected.revision > strategy.snapshot.revision
@@ -166,7 +173,7 @@ def for_rollback(inventory: Inventory) -> Inventory:
 
 
 def restart_workers(
-    inventory: Inventory, views: Mapping[str, MasterView], distro: Distro, run: str, laptop: str
+    inventory: Inventory, views: Mapping[str, HostFacts], distro: Distro, run: str, laptop: str
 ) -> tuple[Phase, ...]:
     """The phases of a rolling restart alone. It claims the masters, so that no other run changes the cluster. A runtime
     that hung may have left containers on masters."""
@@ -177,3 +184,58 @@ def restart_workers(
         Workers(inventory, views, distro, run, with_masters=with_masters).phase(),
         make_phase(PhaseName.RELEASE, tuple(release_step(master) for master in masters)),
     )
+
+
+_WORKERS = (Role.WORKER, Role.SKIPPED)
+
+
+def merge_workers(plan: Plan, current: Inventory) -> Inventory:
+    """Return the plan's inventory with the current workers and their policy.
+
+    A worker that the plan skips, or that the current inventory lacks, is skipped.
+    """
+    planned = plan.inventory
+    others = tuple(host for host in planned.hosts if host.role not in _WORKERS)
+    taken = {host.name for host in others}
+    listed = {host.name: host for host in current.hosts if host.role in _WORKERS and host.name not in taken}
+    dropped = [host for host in planned.workers if host.name not in listed] + list(planned.skipped)
+    workers = listed | {host.name: host.model_copy(update={"role": Role.SKIPPED}) for host in dropped}
+    policy = current.policies.workers
+    if plan.kind == "workers":  # `restart-workers --restart` may have overridden the inventory
+        policy = policy.model_copy(update={"restart": planned.policies.workers.restart})
+    policies = planned.policies.model_copy(update={"workers": policy})
+    return planned.model_copy(update={"hosts": (*others, *workers.values()), "policies": policies})
+
+
+def workers_differ(planned: Inventory, merged: Inventory) -> bool:
+    """Return whether the steps of the workers would differ. How the laptop logs in is not part of a step."""
+
+    def essentials(inventory: Inventory) -> object:
+        workers = {host.name: (host.node, host.units, host.paths.state) for host in inventory.workers}
+        return workers, inventory.policies.workers
+
+    return essentials(planned) != essentials(merged)
+
+
+def disrupts_more(planned: Inventory, merged: Inventory) -> bool:
+    """Return whether the operator must confirm again: there are new workers, or a harsher restart."""
+    order = (Restart.NONE, Restart.SERVICES, Restart.PODS, Restart.REBOOT)
+    is_harsher = order.index(merged.policies.workers.restart) > order.index(planned.policies.workers.restart)
+    return is_harsher or not {host.name for host in merged.workers} <= {host.name for host in planned.workers}
+
+
+def with_workers(
+    plan: Plan, merged: Inventory, views: Mapping[str, HostFacts], distro: Distro, scripts: Mapping[str, str]
+) -> Plan:
+    """Return the plan with new steps for the workers of the merged inventory."""
+    inventory = for_rollback(merged) if plan.kind == "rollback" else merged
+    is_stale = plan.kind == "restore" and not plan.bump
+    restarts = Workers(inventory, views, distro, plan.run, with_masters=False, watches_are_stale=is_stale).phase()
+    phases = list(plan.phases)
+    for index, phase in enumerate(phases):
+        if phase.name is PhaseName.WORKERS:
+            on_masters = tuple(step for step in phase.steps if step.name == StepName.WORKERS_PODS)
+            phases[index] = restarts.model_copy(update={"steps": (*on_masters, *restarts.steps)})
+    files = plan.files | used_by((restarts,), scripts)
+    fitted = fit_quorum(plan.kind, merged, tuple(phases))
+    return plan.model_copy(update={"inventory": merged, "phases": fitted, "files": files})

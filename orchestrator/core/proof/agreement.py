@@ -8,13 +8,13 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from orchestrator.core.hosts.facts import parse_facts
+from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.hosts.http import parse_http
-from orchestrator.core.model.outcome import Answer, Verdict
+from orchestrator.core.model.outcome import Answer, ProbeVerdict
 from orchestrator.core.proof.hashkv import judge_hashes, read_hashes
 from orchestrator.core.proof.last_words import no_answer
 from orchestrator.core.proof.restored import old_files
-from orchestrator.core.text import whole_number
+from orchestrator.core.text import to_int
 from orchestrator.etcd.members import AnswerError, HashKv, parse_health
 
 
@@ -46,7 +46,7 @@ def read_answers(text: str) -> MemberAnswers:
     facts = parse_facts(text)
     newest, at_round = (parse_http(facts.get(name, "")).body for name in ("hashkv_now", "hashkv_round"))
     return MemberAnswers(
-        hashes=read_hashes((newest, 0), (at_round, whole_number(facts.get("round", "")))),
+        hashes=read_hashes((newest, 0), (at_round, to_int(facts.get("round", "")))),
         cluster_id=parse_http(facts.get("members", "")).headers.get("x-etcd-cluster-id", ""),
         healthy=_healthy(parse_http(facts.get("health", "")).body),
         files=facts.get("files", ""),
@@ -56,7 +56,7 @@ def read_answers(text: str) -> MemberAnswers:
     )
 
 
-def judge_equal(shown: Mapping[str, MemberAnswers], expect: Mapping[str, str], *, hashed: bool = True) -> Verdict:
+def judge_equal(shown: Mapping[str, MemberAnswers], expect: Mapping[str, str], *, hashed: bool = True) -> ProbeVerdict:
     """Judge whether the members agree.
 
     Yes if all answer with a quorum, with one cluster id (``expect["cluster_id"]`` if the old one is known) and one
@@ -65,16 +65,16 @@ def judge_equal(shown: Mapping[str, MemberAnswers], expect: Mapping[str, str], *
     """
     wrong = {host: reason for host, it in shown.items() if (reason := _why_wrong(it, expect.get("cluster_id", "")))}
     if wrong:
-        return Verdict(Answer.WRONG, wrong)
+        return ProbeVerdict(Answer.WRONG, wrong)
     if reasons := {host: reason for host, it in shown.items() if (reason := _why_not_yet(it))}:
-        return Verdict(Answer.NO, reasons)
+        return ProbeVerdict(Answer.NO, reasons)
     clusters = {it.cluster_id for it in shown.values()}
     if len(clusters) > 1:
-        return Verdict(Answer.WRONG, dict.fromkeys(shown, f"different cluster ids: {', '.join(sorted(clusters))}"))
+        return ProbeVerdict(Answer.WRONG, dict.fromkeys(shown, f"different cluster ids: {', '.join(sorted(clusters))}"))
     if not hashed:
-        return Verdict(Answer.YES)
+        return ProbeVerdict(Answer.YES)
     if silent := {host: no_answer(member.last_words) for host, member in shown.items() if not member.hashes}:
-        return Verdict(Answer.NO, silent)
+        return ProbeVerdict(Answer.NO, silent)
     return judge_hashes({host: member.hashes for host, member in shown.items()}, clusters.pop())
 
 

@@ -12,14 +12,14 @@ from typing import Any
 
 from pydantic import Field
 
-from orchestrator.core.hosts.facts import parse_facts
+from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.model.step_name import PhaseName
-from orchestrator.core.text import printable, whole_number
+from orchestrator.core.text import printable, to_int
 from orchestrator.core.timeouts import RENEWAL_S, SERVED_LOOK_S
-from orchestrator.etcd.api_groups import NOT_SERVED, served_as
-from orchestrator.etcd.frozen import Frozen
+from orchestrator.frozen import Frozen
+from orchestrator.kubernetes.api_groups import NOT_SERVED, served_as
 
 API_READY = "api/is_ready.sh"
 
@@ -163,7 +163,7 @@ def _nodes(body: str) -> dict[str, str] | None:
 def _counts(text: str) -> Iterable[tuple[str, int | None]]:
     for line in text.splitlines():
         resource, status, number = (*line.split(" "), "", "")[:3]
-        yield resource, whole_number(number, None) if status == "200" else None
+        yield resource, to_int(number, None) if status == "200" else None
 
 
 def _errors(text: str) -> Iterable[tuple[str, str]]:

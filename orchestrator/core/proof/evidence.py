@@ -14,20 +14,20 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 
 from orchestrator.core.hosts.etcd_config import EtcdConfig
-from orchestrator.core.hosts.facts import parse_facts
+from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.hosts.http import parse_http
-from orchestrator.core.hosts.questions import Names, client_values, peer_values
+from orchestrator.core.hosts.queries import Names, client_values, peer_values
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.cost import MASTERS, NODES, ResourceCount
 from orchestrator.core.model.plan import MasterFacts
 from orchestrator.core.model.proof import Proof
 from orchestrator.core.model.restored import Restored
-from orchestrator.core.text import quoted
+from orchestrator.core.text import shell_line
 from orchestrator.core.timeouts import HOLDS_S
-from orchestrator.etcd.frozen import Frozen, HashNumber
 from orchestrator.etcd.ids import ClusterIds
 from orchestrator.etcd.members import AnswerError, HashKv, Status, parse_hash_kv, parse_range, parse_status
-from orchestrator.etcd.registry import read_key
+from orchestrator.frozen import Frozen, HashNumber
+from orchestrator.kubernetes.registry import read_key
 
 _LEASES, _NODE_LEASES = "leases", "kube-node-lease"
 _ROW_BYTES = 600
@@ -197,7 +197,7 @@ class Census:
         """
         dead = [name for name in self._nodes if self._node_leases.get(name, 0) <= self.snapshot_revision]
         nodes = tuple(
-            Stale(kind=StaleKind.NODE, name=name, host="", command=quoted(("kubectl", "delete", "node", name)))
+            Stale(kind=StaleKind.NODE, name=name, host="", command=shell_line(("kubectl", "delete", "node", name)))
             for name in sorted(dead)
             if self._node_leases
         )
@@ -208,7 +208,7 @@ class Census:
                 kind=StaleKind.API_SERVER,
                 name=name,
                 host=host,
-                command=quoted(("etcdctl", *flags, "del", f"{self.prefix}{MASTERS}/{name}")),
+                command=shell_line(("etcdctl", *flags, "del", f"{self.prefix}{MASTERS}/{name}")),
             )
             for name, revision in sorted(self._api_servers.items())
             if revision <= self.snapshot_revision

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from contextlib import suppress
 
-from orchestrator.core.model.outcome import Answer, Verdict
+from orchestrator.core.model.outcome import Answer, ProbeVerdict
 from orchestrator.core.model.proof import Proof
 from orchestrator.etcd.members import AnswerError, HashKv, parse_hash_kv
 
@@ -29,15 +29,15 @@ def read_hashes(*answers: tuple[str, int]) -> tuple[HashKv, ...]:
     return tuple(found)
 
 
-def judge_hashes(hashes: Mapping[str, tuple[HashKv, ...]], cluster_id: str) -> Verdict:
+def judge_hashes(hashes: Mapping[str, tuple[HashKv, ...]], cluster_id: str) -> ProbeVerdict:
     """Judge whether all members have one hash. Hashes are comparable at one revision, after one compaction."""
     by_host = {host: {(it.revision, it.compacted_revision): it.hash_kv for it in mine} for host, mine in hashes.items()}
     common = set.intersection(*(set(mine) for mine in by_host.values()))
     if not common:
-        return Verdict(Answer.NO, dict.fromkeys(hashes, "not yet at the others' revision"))
+        return ProbeVerdict(Answer.NO, dict.fromkeys(hashes, "not yet at the others' revision"))
     revision, compacted = max(common)
     values = {host: mine[revision, compacted] for host, mine in by_host.items()}
     if len(set(values.values())) > 1:
         reasons = {host: f"its HashKV at revision {revision} is {value}" for host, value in values.items()}
-        return Verdict(Answer.NO, reasons)
-    return Verdict(Answer.YES, proof=Proof(cluster_id, revision, next(iter(values.values())), compacted))
+        return ProbeVerdict(Answer.NO, reasons)
+    return ProbeVerdict(Answer.YES, proof=Proof(cluster_id, revision, next(iter(values.values())), compacted))

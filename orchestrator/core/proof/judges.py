@@ -8,21 +8,21 @@ from __future__ import annotations
 import json
 from collections.abc import Sequence
 
-from orchestrator.core.hosts.facts import parse_facts
+from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.hosts.http import parse_http
-from orchestrator.core.model.outcome import Answer, Failure, Output, Verdict
+from orchestrator.core.model.outcome import Answer, Failure, Output, ProbeVerdict
 from orchestrator.core.model.plan import Judge, Probe
 from orchestrator.core.model.restored import Restored
 from orchestrator.core.proof.agreement import judge_equal, read_answers
 from orchestrator.core.proof.api_answers import single_object
 from orchestrator.core.proof.restored import Shown, judge_member, judge_together
-from orchestrator.core.text import whole_number
-from orchestrator.etcd.kubernetes import read_lease, read_node
+from orchestrator.core.text import to_int
 from orchestrator.etcd.members import AnswerError, Range, parse_members, parse_range
-from orchestrator.etcd.objects import ObjectError
+from orchestrator.kubernetes.fields import ObjectError
+from orchestrator.kubernetes.nodes import read_lease, read_node
 
 
-def judge(probe: Probe, outputs: Sequence[Output], *, hashed: bool = True) -> Verdict:
+def judge(probe: Probe, outputs: Sequence[Output], *, hashed: bool = True) -> ProbeVerdict:
     """Return the verdict on a probe; ``outputs`` are the answers to its looks, in the same order."""
     answers = [(look.host, output) for look, output in zip(probe.looks, outputs, strict=True)]
     if probe.judge is Judge.NODE:  # the answers of some masters are enough
@@ -30,7 +30,7 @@ def judge(probe: Probe, outputs: Sequence[Output], *, hashed: bool = True) -> Ve
     silent = {host: _failure(output) for host, output in answers if output.failure}
     if silent:
         slow = tuple(host for host, output in answers if output.failure is Failure.TIMEOUT)
-        return Verdict(Answer.UNKNOWN, silent, slow=slow)
+        return ProbeVerdict(Answer.UNKNOWN, silent, slow=slow)
     if probe.judge is Judge.EXIT:
         return _judge_exit(answers)
     if probe.judge is Judge.EQUAL:
@@ -47,16 +47,16 @@ def _failure(output: Output) -> str:
     return f"{output.failure}: {output.detail}" if output.detail else str(output.failure)
 
 
-def _judge_exit(answers: list[tuple[str, Output]]) -> Verdict:
+def _judge_exit(answers: list[tuple[str, Output]]) -> ProbeVerdict:
     reasons = {
         host: output.text.strip() or output.stderr.decode("utf-8", "replace").strip() or "not yet"
         for host, output in answers
         if output.exit_code != 0
     }
     if not reasons:
-        return Verdict(Answer.YES)
+        return ProbeVerdict(Answer.YES)
     broken = any(output.exit_code not in (0, 1) for _, output in answers)
-    return Verdict(Answer.UNKNOWN if broken else Answer.NO, reasons)
+    return ProbeVerdict(Answer.UNKNOWN if broken else Answer.NO, reasons)
 
 
 FACTS = {
@@ -80,7 +80,7 @@ def read_shown(output: Output) -> Shown:
         armed=facts.get("armed", ""),
         witnessed=facts.get("witnessed", ""),
         hashkv_round=parse_http(facts.get("hashkv_round", "")).body,
-        round_revision=whole_number(facts.get("round", "")),
+        round_revision=to_int(facts.get("round", "")),
         members=_members(members.body),
         last_words=facts.get("last_words", ""),
     )
@@ -94,16 +94,16 @@ def _members(answer: str) -> frozenset[str]:
         return frozenset()
 
 
-def _judge_node(answers: list[tuple[str, Output]]) -> Verdict:
+def _judge_node(answers: list[tuple[str, Output]]) -> ProbeVerdict:
     """Judge a worker: its own look comes first and prints its start time; then the masters' looks at its lease."""
     worker, restarted = answers[0]
     if restarted.failure:
-        return Verdict(Answer.NO, {worker: "no answer yet"})
+        return ProbeVerdict(Answer.NO, {worker: "no answer yet"})
     if restarted.exit_code != 0:
-        return Verdict(Answer.NO, {worker: restarted.text.strip() or "not restarted yet"})
-    since = whole_number((restarted.text.split() or [""])[-1])
+        return ProbeVerdict(Answer.NO, {worker: restarted.text.strip() or "not restarted yet"})
+    since = to_int((restarted.text.split() or [""])[-1])
     if not since:
-        return Verdict(Answer.NO, {worker: "it does not say when it was restarted"})
+        return ProbeVerdict(Answer.NO, {worker: "it does not say when it was restarted"})
     reasons, faults = [], []
     for _, output in answers[1:]:
         try:
@@ -111,8 +111,8 @@ def _judge_node(answers: list[tuple[str, Output]]) -> Verdict:
         except (AnswerError, ObjectError, LookupError) as error:  # a host that cannot read the Node has no vote
             faults.append(f"cannot read its Node: {error}")
     if 2 * reasons.count("") > len(reasons):  # no master alone decides that the next workers may restart
-        return Verdict(Answer.YES)
-    return Verdict(Answer.NO, {worker: next(filter(None, (*reasons, *faults)), "no master knows its Node")})
+        return ProbeVerdict(Answer.YES)
+    return ProbeVerdict(Answer.NO, {worker: next(filter(None, (*reasons, *faults)), "no master knows its Node")})
 
 
 def _node_reason(output: Output, since: int) -> str:

@@ -8,14 +8,14 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from orchestrator.core.hosts.facts import parse_facts
+from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.plan import Plan
-from orchestrator.core.text import whole_number
+from orchestrator.core.text import to_int
 from orchestrator.core.timeouts import ASKED_WITHIN_S, LOOK_S
-from orchestrator.errors import ours
+from orchestrator.errors import suggest_command
 
-END_OLD_PODS = ours("restart-workers", "--restart", "pods")
+END_OLD_PODS = suggest_command("restart-workers", "--restart", "pods")
 """The command that ends them."""
 
 FACTS = {"observe/pods.sh": "pods restored"}
@@ -48,9 +48,9 @@ def read_ages(text: str) -> Ages:
     """Parse the output of `observe/pods.sh`."""
     facts = parse_facts(text)
     lines = (line.partition(" ") for line in facts.get("pods", "").splitlines())
-    ages = ((name, whole_number(age, None)) for age, _, name in lines)
+    ages = ((name, to_int(age, None)) for age, _, name in lines)
     containers = tuple((name, age) for name, age in ages if age is not None)
-    return Ages(whole_number(facts.get("restored", ""), None), containers)
+    return Ages(to_int(facts.get("restored", ""), None), containers)
 
 
 def find_old_pods(answers: Mapping[str, Ages]) -> OldPods:

@@ -14,7 +14,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from orchestrator.core.model.outcome import Answer, Verdict
+from orchestrator.core.model.outcome import Answer, ProbeVerdict
 from orchestrator.core.model.proof import Proof
 from orchestrator.core.model.restored import Restored
 from orchestrator.core.proof.hashkv import judge_hashes, read_hashes
@@ -46,11 +46,11 @@ class Shown:
     last_words: str = ""
 
 
-def judge_member(host: str, shown: Shown, expected: Restored) -> Verdict:
+def judge_member(host: str, shown: Shown, expected: Restored) -> ProbeVerdict:
     """Judge (a) and (b) for one member. If it is too late for (a), the verdict has a ``late_reason`` and no proof."""
 
-    def verdict(answer: Answer, reason: str) -> Verdict:
-        return Verdict(answer, {host: reason})
+    def verdict(answer: Answer, reason: str) -> ProbeVerdict:
+        return ProbeVerdict(answer, {host: reason})
 
     if not shown.hashkv_now:
         return verdict(Answer.NO, no_answer(shown.last_words))
@@ -70,7 +70,7 @@ def judge_member(host: str, shown: Shown, expected: Restored) -> Verdict:
     try:
         hashkv = newest if newest.revision <= expected.revision else _hash_at(shown, expected)
     except AnswerError as error:
-        return Verdict(Answer.YES, late_reason=str(error))
+        return ProbeVerdict(Answer.YES, late_reason=str(error))
     return _judge_hash(host, hashkv, expected, shown.cluster_id)
 
 
@@ -96,14 +96,14 @@ def _hash_at(shown: Shown, expected: Restored) -> HashKv:
     raise AnswerError(why)
 
 
-def _judge_hash(host: str, hashkv: HashKv, expected: Restored, cluster_id: str) -> Verdict:
+def _judge_hash(host: str, hashkv: HashKv, expected: Restored, cluster_id: str) -> ProbeVerdict:
     if hashkv.revision < expected.revision:
         reason = f"the member is at revision {hashkv.revision}, the snapshot at {expected.revision}"
-        return Verdict(Answer.WRONG, {host: reason})
+        return ProbeVerdict(Answer.WRONG, {host: reason})
     if hashkv.hash_kv != expected.hash_kv:
         reason = f"its HashKV at revision {expected.revision} is {hashkv.hash_kv}, not {expected.hash_kv}"
-        return Verdict(Answer.WRONG, {host: reason})
-    return Verdict(Answer.YES, proof=Proof(cluster_id, hashkv.revision, hashkv.hash_kv, hashkv.compacted_revision))
+        return ProbeVerdict(Answer.WRONG, {host: reason})
+    return ProbeVerdict(Answer.YES, proof=Proof(cluster_id, hashkv.revision, hashkv.hash_kv, hashkv.compacted_revision))
 
 
 def old_files(files: str, kept: str) -> tuple[str, ...]:
@@ -133,35 +133,37 @@ def has_member_files(files: str) -> bool:
     return any(path.endswith("/snap/db") for path in paths) and any(path.endswith(".wal") for path in paths)
 
 
-def judge_together(shown: dict[str, Shown], expected: Restored) -> Verdict:
+def judge_together(shown: dict[str, Shown], expected: Restored) -> ProbeVerdict:
     """Judge (c) and (d) over all members, and (a) and (b) again for each."""
     verdicts = {host: judge_member(host, answer, expected) for host, answer in shown.items()}
     reasons = {host: reason for verdict in verdicts.values() for host, reason in verdict.reasons.items()}
     if any(verdict.answer is Answer.WRONG for verdict in verdicts.values()):
-        return Verdict(Answer.WRONG, reasons)
+        return ProbeVerdict(Answer.WRONG, reasons)
     if reasons:
-        return Verdict(Answer.NO, reasons)
+        return ProbeVerdict(Answer.NO, reasons)
     if unknown := [host for host, it in shown.items() if not it.cluster_id]:  # a question that timed out proves nothing
-        return Verdict(Answer.NO, dict.fromkeys(unknown, "it does not list the members of its cluster"))
+        return ProbeVerdict(Answer.NO, dict.fromkeys(unknown, "it does not list the members of its cluster"))
     clusters = {answer.cluster_id for answer in shown.values()}
     if len(clusters) > 1:
-        return Verdict(Answer.WRONG, dict.fromkeys(shown, f"different cluster ids: {', '.join(sorted(clusters))}"))
+        return ProbeVerdict(Answer.WRONG, dict.fromkeys(shown, f"different cluster ids: {', '.join(sorted(clusters))}"))
     if all(_healthy(it.health) for it in shown.values()) and len({it.members for it in shown.values()}) > 1:
         apart = {
             host: f"its cluster has other members than the others': {len(it.members)}" for host, it in shown.items()
         }
-        return Verdict(Answer.WRONG, apart)
+        return ProbeVerdict(Answer.WRONG, apart)
     late = {host: verdict.late_reason for host, verdict in verdicts.items() if verdict.late_reason}
     if len(late) == len(shown):
-        return Verdict(Answer.WRONG, late)
+        return ProbeVerdict(Answer.WRONG, late)
     hashes = {host: _hashes(it, expected) for host, it in shown.items()}
     cluster_id = clusters.pop()
     equal = judge_hashes(hashes, cluster_id)  # what each showed after its start does not prove that they still agree
     reasons = equal.reasons | {host: reason for host, it in shown.items() if (reason := _why_not_yet(it))}
     if reasons or equal.proof is None:
-        return Verdict(Answer.NO, reasons)
+        return ProbeVerdict(Answer.NO, reasons)
     members = {host: verdict.proof or equal.proof for host, verdict in verdicts.items()}
-    return Verdict(Answer.YES, proof=Proof(cluster_id, expected.revision, expected.hash_kv, members=members, late=late))
+    return ProbeVerdict(
+        Answer.YES, proof=Proof(cluster_id, expected.revision, expected.hash_kv, members=members, late=late)
+    )
 
 
 def _hashes(it: Shown, expected: Restored) -> tuple[HashKv, ...]:

@@ -13,10 +13,10 @@ from orchestrator.core.model.plan import Plan
 from orchestrator.core.model.proof import Proof
 from orchestrator.core.proof.api_answers import ApiAnswers, expected_counts
 from orchestrator.core.proof.evidence import Evidence, StaleKind
-from orchestrator.core.text import listed
-from orchestrator.errors import NextStep, program
-from orchestrator.etcd.api_groups import served_as
-from orchestrator.etcd.frozen import Frozen
+from orchestrator.core.text import join_names
+from orchestrator.errors import NextStep, suggest_external
+from orchestrator.frozen import Frozen
+from orchestrator.kubernetes.api_groups import served_as
 
 
 class ApiFailure(Frozen):
@@ -53,7 +53,7 @@ class Served(Frozen):
     def next_step(self) -> NextStep | None:
         """The command that shows more of the first failure."""
         shown = self.failures[0].kubectl if self.failures else ()
-        return program("kubectl", *shown) if shown else None
+        return suggest_external("kubectl", *shown) if shown else None
 
 
 _RESTART = "restart this API server: end its process, and its supervisor starts it"
@@ -93,7 +93,7 @@ def _unchecked(answers: Sequence[ApiAnswers], renewed: set[str]) -> Iterator[str
         if server.unasked:
             hosts.setdefault(server.unasked, []).append(server.host)
     for why, names in hosts.items():
-        yield f"objects, watches, controllers and Nodes on {listed(names)}: {why}"
+        yield f"objects, watches, controllers and Nodes on {join_names(names)}: {why}"
     asked = [server for server in answers if server.is_asked]
     for resource, error in (item for server in asked for item in server.errors.items()):
         if not _is_fault(error):
@@ -181,7 +181,7 @@ def _stale_watches(asked: Sequence[ApiAnswers], gone: set[str]) -> Iterator[ApiF
     renewed = {name for it in asked for name in it.renewed if name in it.nodes} - gone
     for it in asked:
         if missed := sorted(renewed - set(it.renewed)):
-            what = f"its watch does not deliver the lease renewals of {listed(missed)}"
+            what = f"its watch does not deliver the lease renewals of {join_names(missed)}"
             yield ApiFailure(host=it.host, what=what, remedy=_RESTART, kubectl=_SHOW_LEASES)
 
 

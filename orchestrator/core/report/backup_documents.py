@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from typing import Literal
 
+from orchestrator.core.backups.catalog import BackupMetadata
+from orchestrator.core.backups.host_changes import FileState
+from orchestrator.core.backups.host_files import Archived
+from orchestrator.core.backups.schedule_status import BackupStatus
 from orchestrator.core.model.document import Document
-from orchestrator.core.snapshots.backups import BackupFacts
-from orchestrator.core.snapshots.host_changes import FileState
-from orchestrator.core.snapshots.host_files import Archived
-from orchestrator.core.snapshots.schedule_status import BackupStatus
-from orchestrator.etcd.frozen import Frozen, HashNumber
+from orchestrator.frozen import Frozen, HashNumber
 
 
 class Comparison(Frozen):
@@ -25,7 +25,7 @@ class _TakenDocument(Document):
     """A snapshot that was taken. ``failed`` has the masters without one, with the reason."""
 
     path: str
-    facts: BackupFacts
+    facts: BackupMetadata
     failed: dict[str, str]
 
 

@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 
-from orchestrator.core.snapshots.backups import BackupFacts, Kept
-from orchestrator.core.snapshots.consistency import SameContent
-from orchestrator.core.snapshots.host_files import Archived
-from orchestrator.core.text import at_utc, count, printable, size
+from orchestrator.core.backups.catalog import BackupMetadata, StoredBackup
+from orchestrator.core.backups.consistency import SameContent
+from orchestrator.core.backups.host_files import Archived
+from orchestrator.core.text import format_size, format_utc, pluralize, printable
 
 
 def backup_lines(
     path: str,
-    facts: BackupFacts,
+    facts: BackupMetadata,
     removed: Sequence[str],
     failed: Mapping[str, str],
     compared: SameContent | None = None,
@@ -20,10 +20,10 @@ def backup_lines(
     """Labels and values: what was saved, from which master, and which old backups were removed."""
     snapshot = facts.snapshot
     again = "; size and sha256 checked at the destination" if "://" in path else ""
-    packed = f", packed to {size(facts.packed.size_bytes)}" if facts.packed else ""
+    packed = f", packed to {format_size(facts.packed.size_bytes)}" if facts.packed else ""
     lines = [
-        ("saved", f"{path} ({size(snapshot.size_bytes)}{packed}), every page and its sha256 checked{again}"),
-        ("content", f"revision {snapshot.revision}, {count(snapshot.live_keys, 'key')}, HashKV {snapshot.hash_kv}"),
+        ("saved", f"{path} ({format_size(snapshot.size_bytes)}{packed}), every page and its sha256 checked{again}"),
+        ("content", f"revision {snapshot.revision}, {pluralize(snapshot.live_keys, 'key')}, HashKV {snapshot.hash_kv}"),
         ("from", f"{facts.host} ({facts.member}), etcd {facts.etcd_version}"),
     ]
     if not snapshot.kube_system_uid:
@@ -38,34 +38,36 @@ def backup_lines(
 
 def archive_lines(archived: Archived) -> tuple[tuple[str, str], ...]:
     """Labels and values: where the archive is, and whose files it has."""
-    number = count(sum(archived.files.values()), "file")
-    lines = [("secrets", f"{archived.path} ({size(archived.size_bytes)}), {number} of {', '.join(archived.files)}")]
+    number = pluralize(sum(archived.files.values()), "file")
+    lines = [
+        ("secrets", f"{archived.path} ({format_size(archived.size_bytes)}), {number} of {', '.join(archived.files)}")
+    ]
     return (*lines, *(("no secrets of", f"{host}: {why}") for host, why in archived.failed.items()))
 
 
-def backup_rows(found: Iterable[Kept]) -> tuple[tuple[str, ...], ...]:
+def backup_rows(found: Iterable[StoredBackup]) -> tuple[tuple[str, ...], ...]:
     """The backups as a table, the newest first."""
     rows = [_row(it) for it in sorted(found, key=lambda it: it.taken_at_s, reverse=True)]
     return (("TAKEN", "CLUSTER", "REVISION", "KEYS", "SIZE", "CHECKED", "NAME"), *rows) if rows else ()
 
 
-def _row(it: Kept) -> tuple[str, ...]:
-    snapshot = it.facts.snapshot if isinstance(it.facts, BackupFacts) else None
+def _row(it: StoredBackup) -> tuple[str, ...]:
+    snapshot = it.facts.snapshot if isinstance(it.facts, BackupMetadata) else None
     return (
-        at_utc(int(it.taken_at_s)) if it.taken_at_s else "?",
+        format_utc(int(it.taken_at_s)) if it.taken_at_s else "?",
         printable(it.facts.cluster) if it.facts else "?",
         str(snapshot.revision) if snapshot else "?",
         f"{snapshot.live_keys:,}" if snapshot else "?",
-        size(it.size_bytes),
+        format_size(it.size_bytes),
         checked_words(it),
         printable(it.file),
     )
 
 
-def checked_words(it: Kept) -> str:
+def checked_words(it: StoredBackup) -> str:
     """What was checked when the backup was taken."""
     if it.unreadable:
         return f"no: {it.fault}"
     if not it.good:
         return "no: its size has changed" if it.facts else "no facts"
-    return "every page" if isinstance(it.facts, BackupFacts) else "sha256"
+    return "every page" if isinstance(it.facts, BackupMetadata) else "sha256"

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 
 from orchestrator.core.model.cost import ATTACHMENTS, MASTERS, NODES, VOLUMES, Change, Changes, Cost, ResourceCost
 from orchestrator.core.report.losses import lasting, losses
-from orchestrator.core.text import count, duration, printable
+from orchestrator.core.text import format_duration, pluralize, printable
 
 MARKS = {Change.CREATED: "+", Change.CHANGED: "~", Change.DELETED: "-"}
 _FATES = {
@@ -32,7 +32,7 @@ _TELLING_WORDS = (
 def cost_lines(cost: Cost) -> tuple[tuple[str, str], ...]:
     """Labels and values: what was compared, how much time is lost, and which disks and machines are concerned."""
     if cost.compared_with:
-        compared = f"{count(cost.live_keys, 'live key')} of {cost.compared_with} at revision {cost.live_revision}"
+        compared = f"{pluralize(cost.live_keys, 'live key')} of {cost.compared_with} at revision {cost.live_revision}"
     else:
         compared = f"nothing: {cost.reason}"
     lines = [("compared", compared)]
@@ -40,7 +40,7 @@ def cost_lines(cost: Cost) -> tuple[tuple[str, str], ...]:
         lines.append(("another history", _OTHER_HISTORY))
     if cost.snapshot_clock_utc and cost.lost_s is not None:
         clock = f"{cost.snapshot_clock_utc[:19]}Z"
-        ago = duration(cost.lost_s)
+        ago = format_duration(cost.lost_s)
         lines.append(("time lost", f"{ago}: the newest lease in the snapshot was renewed at {clock}"))
     lines += [
         ("note", f"{words}: {_names(changes)}")
@@ -54,14 +54,16 @@ def cost_lines(cost: Cost) -> tuple[tuple[str, str], ...]:
     if cost.compared_with and not lasting(cost):
         lines.append(("", "nothing was created, changed or deleted since"))
     if passing := losses(cost).passing:
-        lines.append(("not counted", f"{count(passing, 'change')} of events and leases: Kubernetes makes them again"))
+        lines.append(
+            ("not counted", f"{pluralize(passing, 'change')} of events and leases: Kubernetes makes them again")
+        )
     return tuple((label, printable(text)) for label, text in lines)
 
 
 def change_heading(cost: Cost, change: Change) -> str:
     """`+ 12 objects created since, and will be deleted`."""
     total = sum(row.of(change).total for row in lasting(cost))
-    return f"{MARKS[change]} {count(total, 'object')} {_FATES[change]}"
+    return f"{MARKS[change]} {pluralize(total, 'object')} {_FATES[change]}"
 
 
 def change_rows(cost: Cost, change: Change) -> Iterator[tuple[str, str, str]]:

@@ -6,7 +6,7 @@ from typing import Annotated, Any, Literal
 
 from pydantic import Field
 
-from orchestrator.core.hosts.view import Claim
+from orchestrator.core.hosts.host_facts import Claim
 from orchestrator.core.model.cost import Cost
 from orchestrator.core.model.document import Document
 from orchestrator.core.model.finding import Finding
@@ -16,7 +16,7 @@ from orchestrator.core.proof.evidence import Evidence
 from orchestrator.core.proof.served import Served
 from orchestrator.core.runs.down import Component
 from orchestrator.core.runs.status import State
-from orchestrator.etcd.frozen import Frozen, HashNumber
+from orchestrator.frozen import Frozen, HashNumber
 
 StillDown = Annotated[
     dict[str, tuple[Component, ...]], Field(description="What runs have stopped and not started again, by host.")

@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 
 from orchestrator.core.report.findings import by_words
 from orchestrator.core.runs.down import Component
-from orchestrator.core.text import listed
+from orchestrator.core.text import join_names
 
 DOWN_LABEL = "still down"
 _NAMES: Mapping[str, str] = {
@@ -19,7 +19,7 @@ _NAMES: Mapping[str, str] = {
 def down_lines(down: Mapping[str, Sequence[str]]) -> tuple[str, ...]:
     """Return one line for each group of hosts on which the same components are down."""
     groups = by_words((host, _words(components)) for host, components in down.items())
-    return tuple(f"{listed(hosts)}: {words}" for words, hosts in groups.items())
+    return tuple(f"{join_names(hosts)}: {words}" for words, hosts in groups.items())
 
 
 def down_json(down: Mapping[str, Sequence[str]] | None) -> dict[str, tuple[Component, ...]]:

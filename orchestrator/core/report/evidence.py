@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from orchestrator.core.model.restored import Restored
 from orchestrator.core.proof.evidence import Evidence, ResourceEvidence, StaleKind
-from orchestrator.core.text import count, printable
+from orchestrator.core.text import pluralize, printable
 from orchestrator.etcd.keyspace import NEVER
 
 Row = tuple[str, ...]
@@ -59,11 +59,11 @@ def resource_rows(found: Evidence) -> Iterator[Row]:
         before = _UNTOLD if row.before is None else f"{row.before:,}"
         yield printable(row.resource), before, f"{row.snapshot:,}", f"{row.now:,}"
     if hidden := changed[MOST_RESOURCES:]:
-        yield f"{count(len(hidden), 'more resource')} (all with --json)", "", "", ""
+        yield f"{pluralize(len(hidden), 'more resource')} (all with --json)", "", "", ""
     if steady:
         total = f"{sum(row.now for row in steady):,}"
         before = _UNTOLD if steady[0].before is None else total
-        yield f"{count(len(steady), 'resource')} with equal numbers", before, total, total
+        yield f"{pluralize(len(steady), 'resource')} with equal numbers", before, total, total
 
 
 def _difference(row: ResourceEvidence) -> int:

@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 
 from orchestrator.core.model.finding import Finding, Severity
-from orchestrator.core.text import MOST, count, listed, printable
+from orchestrator.core.text import MAX_LISTED, join_names, pluralize, printable
 
 CLUSTER = "cluster"
 """Whose a finding is that is about no single host."""
@@ -32,11 +32,11 @@ def gathered(findings: Iterable[Finding], rest_is: str = "--json shows all") -> 
     for group in same.values():
         kinds.setdefault((group[0].severity, group[0].name), []).append(group)
     for (severity, _), groups in kinds.items():
-        shown = groups if severity == Severity.BLOCK else groups[:MOST]
+        shown = groups if severity == Severity.BLOCK else groups[:MAX_LISTED]
         for group in shown:
-            yield listed([it.host for it in group if it.host] or group[0].hosts) or CLUSTER, group[0]
+            yield join_names([it.host for it in group if it.host] or group[0].hosts) or CLUSTER, group[0]
         if rest := [it for group in groups[len(shown) :] for it in group]:
-            what = f"the same on {listed([it.host for it in rest])}; {rest_is}"
+            what = f"the same on {join_names([it.host for it in rest])}; {rest_is}"
             yield f"{len(rest):,} more", rest[0].model_copy(update={"what": what})
 
 
@@ -52,11 +52,11 @@ def remedy_words(finding: Finding) -> str:
 def findings_footer(findings: Sequence[Finding], hosts: Sequence[str] = ()) -> str:
     """`1 blocker, 2 warnings; 4 of 5 hosts are fine.`"""
     results = Counter(finding.severity for finding in findings if finding.checked)
-    words = f"{count(results[Severity.BLOCK], 'blocker')}, {count(results[Severity.WARN], 'warning')}"
+    words = f"{pluralize(results[Severity.BLOCK], 'blocker')}, {pluralize(results[Severity.WARN], 'warning')}"
     if not_checked := sum(not finding.checked for finding in findings):
         words += f", {not_checked} not checked"
     problems = [finding for finding in findings if finding.severity is not Severity.INFO]
     troubled = {host for finding in problems for host in (finding.host, *finding.hosts)}
     if not hosts or any(not (finding.host or finding.hosts) for finding in problems):
         return f"{words}."  # a problem of the whole cluster leaves no host fine
-    return f"{words}; {sum(1 for host in hosts if host not in troubled)} of {count(len(hosts), 'host')} are fine."
+    return f"{words}; {sum(1 for host in hosts if host not in troubled)} of {pluralize(len(hosts), 'host')} are fine."

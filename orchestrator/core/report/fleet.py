@@ -11,9 +11,9 @@ from xml.etree import ElementTree as Xml
 from pydantic import Field
 
 from orchestrator.core.model.document import Document
-from orchestrator.core.text import count, duration, printable
+from orchestrator.core.text import format_duration, pluralize, printable
 from orchestrator.errors import HaltedError, RefusedError, UnprovenError
-from orchestrator.etcd.frozen import Frozen
+from orchestrator.frozen import Frozen
 
 FleetAction = Literal["check", "backup", "verify", "rehearse", "status"]
 _TOLD = (RefusedError.exit_code, HaltedError.exit_code, UnprovenError.exit_code)
@@ -65,14 +65,14 @@ def fleet_rows(results: Sequence[ClusterResult]) -> Iterator[tuple[str, ...]]:
     for it in results:
         first, *others = it.what.splitlines() or [""]
         words = " ".join((first, *others[:1])) + (f" ({len(others) - 1} more)" if others[1:] else "")
-        yield it.cluster, it.verdict, "" if it.age_s is None else duration(it.age_s), words
+        yield it.cluster, it.verdict, "" if it.age_s is None else format_duration(it.age_s), words
 
 
 def fleet_footer(results: Sequence[ClusterResult]) -> str:
     """`60 clusters: 58 good, 1 bad, 1 failed`"""
     found = Counter(it.verdict for it in results)
     verdicts = ", ".join(f"{found[it]} {it}" for it in Verdict if found[it])
-    return count(len(results), "cluster") + (f": {verdicts}" if verdicts else "")  # a shard may have no cluster
+    return pluralize(len(results), "cluster") + (f": {verdicts}" if verdicts else "")  # a shard may have no cluster
 
 
 def junit_xml(action: str, results: Sequence[ClusterResult]) -> str:

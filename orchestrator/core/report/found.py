@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from orchestrator.core.inventory.draft import Draft
 from orchestrator.core.report.documents import InitDocument
-from orchestrator.core.text import listed
+from orchestrator.core.text import join_names
 
 
 def found_lines(
@@ -21,7 +21,7 @@ def found_lines(
     if draft.etcd:
         yield "etcd", draft.etcd
     for group, hosts in draft.groups:
-        yield group.replace("_", " "), listed([host.name for host in hosts])
+        yield group.replace("_", " "), join_names([host.name for host in hosts])
     yield "chose", "`volumes: none`: a restore leaves persistent volumes as they are; `pause` lets you put them back"
     for sentence in draft.left_out:
         yield "left out", sentence

@@ -5,7 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
-from orchestrator.core.hosts.view import Claim
+from orchestrator.core.backups.catalog import BackupMetadata, StoredBackup
+from orchestrator.core.backups.consistency import SameContent
+from orchestrator.core.backups.host_changes import FileState
+from orchestrator.core.backups.host_files import Archived
+from orchestrator.core.backups.salvage import Candidate, may_be_missing
+from orchestrator.core.backups.schedule_status import BackupStatus
+from orchestrator.core.hosts.host_facts import Claim
 from orchestrator.core.model.cost import ResourceCost
 from orchestrator.core.model.finding import Finding, Severity
 from orchestrator.core.model.plan import Plan
@@ -41,13 +47,7 @@ from orchestrator.core.runs.markers import Records
 from orchestrator.core.runs.phases import point_of_no_return
 from orchestrator.core.runs.result import Result
 from orchestrator.core.runs.status import PhaseState, State, phase_states
-from orchestrator.core.snapshots.backups import BackupFacts, Kept
-from orchestrator.core.snapshots.consistency import SameContent
-from orchestrator.core.snapshots.host_changes import FileState
-from orchestrator.core.snapshots.host_files import Archived
-from orchestrator.core.snapshots.salvage import Candidate, may_be_missing
-from orchestrator.core.snapshots.schedule_status import BackupStatus
-from orchestrator.core.text import at_utc
+from orchestrator.core.text import format_utc
 from orchestrator.errors import OrchestratorError
 
 
@@ -150,7 +150,11 @@ def _phase(it: PhaseState) -> PhaseStatus:
 
 
 def salvage_json(
-    path: str, facts: BackupFacts, candidates: Sequence[Candidate], failed: Mapping[str, str], silent: Mapping[str, str]
+    path: str,
+    facts: BackupMetadata,
+    candidates: Sequence[Candidate],
+    failed: Mapping[str, str],
+    silent: Mapping[str, str],
 ) -> SalvageDocument:
     """A salvaged snapshot."""
     ends = tuple(LogOf(host=it.host, term=it.end.term, index=it.end.index, written_s=it.written_s) for it in candidates)
@@ -162,7 +166,7 @@ def salvage_json(
 
 def backup_json(
     path: str,
-    facts: BackupFacts,
+    facts: BackupMetadata,
     removed: Sequence[str],
     failed: Mapping[str, str],
     compared: SameContent | None = None,
@@ -185,18 +189,18 @@ def backup_json(
     )
 
 
-def backup_list_json(place: str, found: Iterable[Kept]) -> BackupListDocument:
+def backup_list_json(place: str, found: Iterable[StoredBackup]) -> BackupListDocument:
     """The backups in a place, the newest first."""
     newest_first = sorted(found, key=lambda it: it.taken_at_s, reverse=True)
     return BackupListDocument(place=place, backups=tuple(_listed(it) for it in newest_first))
 
 
-def _listed(it: Kept) -> ListedBackup:
-    snapshot = it.facts.snapshot if isinstance(it.facts, BackupFacts) else None
+def _listed(it: StoredBackup) -> ListedBackup:
+    snapshot = it.facts.snapshot if isinstance(it.facts, BackupMetadata) else None
     return ListedBackup(
         name=it.name,
         file=it.file,
-        taken_at_utc=at_utc(int(it.taken_at_s)) if it.taken_at_s else None,
+        taken_at_utc=format_utc(int(it.taken_at_s)) if it.taken_at_s else None,
         cluster=it.facts.cluster if it.facts else None,
         revision=snapshot.revision if snapshot else None,
         keys=snapshot.live_keys if snapshot else None,

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from orchestrator.core.model.cost import VOLUMES, Change, Cost, ResourceCost
-from orchestrator.core.text import count, printable
+from orchestrator.core.text import pluralize, printable
 
 if TYPE_CHECKING:
     from orchestrator.core.model.plan import Plan
@@ -80,7 +80,7 @@ def lost_words(cost: Cost) -> str:
     if not found.created + found.changed + found.deleted:
         return "nothing was created, changed or deleted since"
     return (
-        f"{count(found.created, 'object')} created since will be deleted, {found.changed:,} changed will be reverted, "
+        f"{pluralize(found.created, 'object')} created since will be deleted, {found.changed:,} changed will be reverted, "
         f"{found.deleted:,} deleted will come back"
     )
 

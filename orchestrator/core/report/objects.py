@@ -11,12 +11,12 @@ from orchestrator.core.model.cost import Change, ResourceCost
 from orchestrator.core.model.document import Document
 from orchestrator.core.objects.differences import FieldChange
 from orchestrator.core.report.cost import MARKS
-from orchestrator.core.text import harmless, printable
-from orchestrator.etcd.frozen import Frozen
-from orchestrator.etcd.objects import encryption_of
-from orchestrator.etcd.registry import ObjectKey
-from orchestrator.etcd.schema import UnknownField
-from orchestrator.etcd.store import Stored
+from orchestrator.core.text import printable, strip_controls
+from orchestrator.frozen import Frozen
+from orchestrator.kubernetes.fields import encryption_of
+from orchestrator.kubernetes.registry import ObjectKey
+from orchestrator.kubernetes.schema import UnknownField
+from orchestrator.kubernetes.store import Stored
 
 
 class ResourceEntry(Frozen):
@@ -129,9 +129,9 @@ def _field_lines(changed: ChangedObject) -> Iterator[str]:
         if isinstance(it.old, str) and isinstance(it.new, str) and "\n" in it.old + it.new:
             yield f"    {printable(it.path)}:"
             lines = unified_diff(it.old.splitlines(), it.new.splitlines(), n=0, lineterm="")
-            yield from (f"      {harmless(line)}" for line in list(lines)[2:])
+            yield from (f"      {strip_controls(line)}" for line in list(lines)[2:])
         else:
-            old, new = (harmless(json.dumps(value, ensure_ascii=False)) for value in (it.old, it.new))
+            old, new = (strip_controls(json.dumps(value, ensure_ascii=False)) for value in (it.old, it.new))
             yield f"    {printable(it.path)}: {old} -> {new}"
 
 

@@ -1,11 +1,15 @@
-"""The state of an open run in one sentence, and the ways to go on from there. Pure."""
+"""The state of an open run in one sentence, and the ways to go on from there. Pure.
+
+The status of a run in words, for people. Pure.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
+from typing import Any
 
-from orchestrator.core.hosts.view import Claim
+from orchestrator.core.hosts.host_facts import Claim
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.model.step_name import PhaseName, phase_of, step_name
 from orchestrator.core.report.plan import heading
@@ -16,8 +20,8 @@ from orchestrator.core.runs.phases import point_of_no_return
 from orchestrator.core.runs.status import State, is_released, phase_states
 from orchestrator.core.runs.timeline import Outage
 from orchestrator.core.runs.way_out import take_over, way_out
-from orchestrator.core.text import count, duration, listed
-from orchestrator.errors import NextStep, ours
+from orchestrator.core.text import format_duration, join_names, pluralize, printable
+from orchestrator.errors import NextStep, suggest_command
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,10 +55,10 @@ def outlook(
     """The state of a run by the markers on its hosts."""
     down = down or {}
     if undone_by:
-        way = Way(ours("status", undone_by), "shows the run that has undone this one")
+        way = Way(suggest_command("status", undone_by), "shows the run that has undone this one")
         return Outlook(f"UNDONE by run {undone_by}", (way,), is_open=False)
     if is_released(plan, records):
-        way = Way(ours("runs"), "lists all runs, and what can still be undone")
+        way = Way(suggest_command("runs"), "lists all runs, and what can still be undone")
         return Outlook(f"COMPLETE: {plan.kind} planned at {plan.made_at_utc}", (way,), is_open=False, down=down)
     holder = next((claim for claim in claims.values() if claim.is_held), None)
     index = next_phase(plan, records)
@@ -66,7 +70,7 @@ def outlook(
     parts += [_services(plan, records, phase.name, outage, now_s), _old_data(plan, phase.name)]
     sentence = "; ".join(part for part in parts if part)
     if holder:
-        return Outlook(sentence, (Way(ours("status", "--watch"), "follows it from here"),), down=down)
+        return Outlook(sentence, (Way(suggest_command("status", "--watch"), "follows it from here"),), down=down)
     return Outlook(sentence, _ways(plan, records, phase.name), down=down)
 
 
@@ -88,10 +92,10 @@ def _services(plan: Plan, records: Records, name: PhaseName, outage: Outage | No
     names = [phase.name for phase in plan.phases]
     is_up = outage is not None and outage.ended_s is not None
     if is_up or (PhaseName.START in names and names.index(name) > names.index(PhaseName.START)):
-        late = listed(sorted(late_masters(plan, records)))
+        late = join_names(sorted(late_masters(plan, records)))
         return f"etcd runs again on every master{f' but {late}' if late else ''}"
-    lasts = f" for {duration(outage.seconds(now_s))}" if outage else ""
-    masters = count(len(down), "master")
+    lasts = f" for {format_duration(outage.seconds(now_s))}" if outage else ""
+    masters = pluralize(len(down), "master")
     match name:
         case PhaseName.STOP:
             return f"the control plane is down on {masters}{lasts}"
@@ -113,7 +117,7 @@ def _old_data(plan: Plan, name: PhaseName) -> str:
 
 
 def _ways(plan: Plan, records: Records, name: PhaseName) -> tuple[Way, ...]:
-    resume = Way(ours("resume", plan.run), "continues from here")
+    resume = Way(suggest_command("resume", plan.run), "continues from here")
     other = way_out(plan, name)
     is_stopped = any(phase_of(record.step) is PhaseName.STOP for found in records.values() for record in found)
     abort = (
@@ -131,3 +135,36 @@ def _ways(plan: Plan, records: Records, name: PhaseName) -> tuple[Way, ...]:
     if other.words[0] == "rollback":
         return Way(take_over(plan, name), "completes the restore in a new run: this one cannot be resumed"), way
     return (way,)
+
+
+def holder_lines(hosts: Sequence[str], claims: Mapping[str, Claim], silent: Sequence[str] = ()) -> tuple[str, ...]:
+    """A line for each attempt with the hosts that it holds, and a line for the hosts that do not answer."""
+    by_holder: dict[tuple[str, str, str] | None, list[str]] = {}
+    for host in (host for host in hosts if host not in silent):
+        claim = claims.get(host)
+        by_holder.setdefault((claim.run, claim.attempt, claim.laptop) if claim else None, []).append(host)
+    lines = [
+        printable(f"{join_names(names)}: {_holder_words([claims[name] for name in names if name in claims])}")
+        for names in by_holder.values()
+    ]
+    unheard = [host for host in hosts if host in silent]
+    return (*lines, f"{join_names(unheard)}: no answer") if unheard else tuple(lines)
+
+
+def _holder_words(claims: Sequence[Claim]) -> str:
+    if not claims:
+        return "not held"
+    first = claims[0]
+    whose = f"held by attempt {first.attempt} on {first.laptop} since {first.taken_at_utc}"
+    heard = [claim.silent_s for claim in claims if claim.silent_s is not None]
+    if not heard:
+        return f"{whose}, which has ended"
+    lasts = format_duration(min(heard))
+    return f"{whose}, last heard {lasts} ago" if any(it.is_held for it in claims) else f"{whose}, silent for {lasts}"
+
+
+def event_line(event: Mapping[str, Any]) -> str:
+    """One line of the journal for people: its time, its kind, and every field that is not empty."""
+    said = {name: value for name, value in event.items() if name not in ("at_utc", "kind") and value not in ("", {})}
+    fields = " ".join(f"{name}={value}" for name, value in said.items())
+    return printable(f"{event.get('at_utc', ''):20} {event['kind']} {fields}")

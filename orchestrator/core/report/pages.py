@@ -12,10 +12,10 @@ from itertools import pairwise
 from jinja2 import DictLoader, Environment, StrictUndefined, Template
 
 from orchestrator.core.model.step_name import phase_of
+from orchestrator.core.rehearsal.result import Rehearsal
 from orchestrator.core.report.rehearsal import rehearsal_lines
 from orchestrator.core.report.run_report import Report, phase_rows
-from orchestrator.core.snapshots.rehearsal import Rehearsal
-from orchestrator.core.text import at_utc, duration
+from orchestrator.core.text import format_duration, format_utc
 
 HTML, MARKDOWN = "report/report.html", "report/report.md"
 MOST_HOSTS = 60
@@ -82,7 +82,7 @@ def timeline(report: Report) -> tuple[Scale, dict[str, tuple[Bar, ...]]]:
             x = scale.place(step.began_s)
             kind = _KINDS.get(phase_of(step.step) or "", "prepare") if step.ok else "failed"
             why = "" if step.ok else f": {step.reason or 'no end'}"
-            words = f"{step.step} {duration(ended_s - step.began_s)}{why}"
+            words = f"{step.step} {format_duration(ended_s - step.began_s)}{why}"
             bars[step.host].append(Bar(round(x, 1), round(max(scale.place(ended_s) - x, 1.5), 1), kind, words))
     return scale, {host: tuple(found) for host, found in bars.items()}
 
@@ -98,7 +98,7 @@ def _outage(report: Report, scale: Scale) -> Bar | None:
 def _ticks(report: Report, scale: Scale) -> Iterator[tuple[float, str]]:
     """Where each attempt begins, and when."""
     for attempt in report.attempts:
-        yield round(scale.place(attempt.began_s) / WIDTH * 100, 1), at_utc(attempt.began_s)[11:19]
+        yield round(scale.place(attempt.began_s) / WIDTH * 100, 1), format_utc(attempt.began_s)[11:19]
 
 
 def _template(templates: Mapping[str, str], name: str) -> Template:
@@ -109,7 +109,7 @@ def _template(templates: Mapping[str, str], name: str) -> Template:
         trim_blocks=True,
         lstrip_blocks=True,
     )
-    environment.filters |= {"at_utc": at_utc, "duration": duration, "cell": _cell}
+    environment.filters |= {"at_utc": format_utc, "duration": format_duration, "cell": _cell}
     return environment.get_template(name)
 
 
@@ -146,7 +146,7 @@ def _phases(found: Rehearsal) -> Iterator[Bar]:
     x, whole_s = 0.0, sum(seconds for _, _, seconds in phases) or 1.0
     for kind, name, seconds in phases:
         width = seconds / whole_s * WIDTH
-        yield Bar(round(x, 1), round(width, 1), kind, f"{name}, {duration(seconds)}")
+        yield Bar(round(x, 1), round(width, 1), kind, f"{name}, {format_duration(seconds)}")
         x += width
 
 

@@ -14,7 +14,7 @@ from orchestrator.core.model.plan import Phase, Plan, Reboot
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.report.losses import all_lost
 from orchestrator.core.runs.phases import point_of_no_return
-from orchestrator.core.text import count, duration, listed, printable, quoted, size
+from orchestrator.core.text import format_duration, format_size, join_names, pluralize, printable, shell_line
 
 FOUR_PARTS = (
     "A backup of a cluster has four parts: its specification, its secrets, the content of etcd and the persistent "
@@ -61,15 +61,15 @@ def subject(plan: Plan) -> Lines:
         ("workers", _workers_words(plan)),
     ]
     if snapshot := plan.snapshot:
-        keys = count(snapshot.live_keys, "key")
-        content = f"revision {snapshot.revision}, {keys}, {size(snapshot.size_bytes)}"
+        keys = pluralize(snapshot.live_keys, "key")
+        content = f"revision {snapshot.revision}, {keys}, {format_size(snapshot.size_bytes)}"
         lines += [("snapshot", plan.snapshot_path), ("", content)]
     return tuple((label, printable(value)) for label, value in lines)
 
 
 def _workers_words(plan: Plan) -> str:
-    names = listed([host.name for host in plan.inventory.workers])
-    if skipped := listed([host.name for host in plan.inventory.skipped]):
+    names = join_names([host.name for host in plan.inventory.workers])
+    if skipped := join_names([host.name for host in plan.inventory.skipped]):
         return f"{names or 'none'}, without {skipped}"
     return names or "none in the inventory"
 
@@ -95,10 +95,10 @@ def _undo_words(plan: Plan, no_return: Phase) -> str:
 
 def _time_words(plan: Plan) -> str:
     cost = plan.estimate
-    outage = f"{duration(cost.outage_s)} of outage, " if cost.outage_s else ""
-    keeps = f" and keeps {size(cost.kept_bytes)} of old data" if cost.kept_bytes else ""
-    sends = f"; sends {size(cost.upload_bytes)}{keeps}" if cost.upload_bytes else ""
-    return f"about {outage}{duration(cost.total_s)} in all{sends}"
+    outage = f"{format_duration(cost.outage_s)} of outage, " if cost.outage_s else ""
+    keeps = f" and keeps {format_size(cost.kept_bytes)} of old data" if cost.kept_bytes else ""
+    sends = f"; sends {format_size(cost.upload_bytes)}{keeps}" if cost.upload_bytes else ""
+    return f"about {outage}{format_duration(cost.total_s)} in all{sends}"
 
 
 def lost_lines(plan: Plan) -> Lines:
@@ -114,7 +114,7 @@ def identity(plan: Plan) -> Lines:
     ]
     if snapshot := plan.snapshot:
         version = snapshot.cluster_version or "unknown"
-        names = listed(sorted(member.name for member in snapshot.members)) or "unknown"
+        names = join_names(sorted(member.name for member in snapshot.members)) or "unknown"
         lines += [
             ("sha256", snapshot.sha256),
             ("taken from", f"members {names}, cluster version {version}"),
@@ -149,7 +149,7 @@ def _ids(plan: Plan) -> Lines:
     if not plan.facts:
         return ()
     ids = plan.predicted_ids
-    members = listed([f"{name} {member}" for name, member in ids.members.items()])
+    members = join_names([f"{name} {member}" for name, member in ids.members.items()])
     token = plan.token or f"{plan.facts[0].token}, if the agent uses the manifests' token"
     return (("ids", f"cluster {ids.cluster}, {members}, with the token {token}"),)
 
@@ -158,8 +158,8 @@ def masters_words(plan: Plan) -> str:
     """The masters, each with its member's name."""
     members = {fact.host: f" ({fact.member})" for fact in plan.facts}
     gone = [host.name for host in plan.inventory.left_out]
-    without = f", without {listed(gone)}" if gone else ""
-    return listed([f"{name}{members.get(name, '')}" for name in plan.masters]) + without
+    without = f", without {join_names(gone)}" if gone else ""
+    return join_names([f"{name}{members.get(name, '')}" for name in plan.masters]) + without
 
 
 def heading(plan: Plan, phase: Phase) -> str:
@@ -173,7 +173,7 @@ def hosts_words(plan: Plan, hosts: Sequence[str]) -> str:
     for everyone, words in ((plan.masters, "all masters"), (workers, "all workers")):
         if len(everyone) > 1 and sorted(hosts) == sorted(everyone):
             return words
-    return listed(hosts)
+    return join_names(hosts)
 
 
 def kept_paths(plan: Plan) -> dict[str, str]:
@@ -216,7 +216,7 @@ def _volumes_words(plan: Plan) -> str:
         return f"{words}. The run pauses before the point of no return, so that you can put them back"
     if isinstance(policy, VolumesHook):
         where = "on every master" if policy.on is HookPlace.MASTERS else "on this laptop"
-        return f"{words}. Your hook puts them back before the point of no return, {where}: {quoted(policy.hook)}"
+        return f"{words}. Your hook puts them back before the point of no return, {where}: {shell_line(policy.hook)}"
     return f"{words}. Policy `none`: they are not changed"
 
 
@@ -227,7 +227,7 @@ def _volumes_known(plan: Plan) -> Lines:
         return ()
     shown = [f"{it.name} ({it.driver} {it.handle}{f', for {it.claim}' if it.claim else ''})" for it in known]
     more = f" and {len(shown) - MOST_VOLUMES:,} more" if len(shown) > MOST_VOLUMES else ""
-    many = count(len(known), "persistent volume")
+    many = pluralize(len(known), "persistent volume")
     return (("", f"the snapshot has {many}: {', '.join(shown[:MOST_VOLUMES])}{more}"),)
 
 
@@ -248,7 +248,7 @@ def reboot_lines(plan: Plan) -> Lines:
     phase = plan.phase(PhaseName.WORKERS)
     if phase is None or not reboots_workers(plan):
         return ()
-    workers = count(len(restarted_workers(plan)), "worker")
+    workers = pluralize(len(restarted_workers(plan)), "worker")
     warning = ("reboot", f"{workers} will reboot, without a drain, {phase.batch} at a time: their pods stop")
     gentler = "the revision bump makes this unnecessary: set `policies.workers.restart: services` to keep pods running"
     return (warning, ("", gentler)) if plan.bump else (warning,)
@@ -258,7 +258,7 @@ def _restart_words(plan: Plan) -> str:
     """Who must be restarted. Without a bump every client that watches: etcd documentation, "Disaster recovery",
     "Restoring with revision bump"."""
     restarted = restarted_workers(plan)
-    workers = count(len(restarted), "worker") if restarted else "NO worker"
+    workers = pluralize(len(restarted), "worker") if restarted else "NO worker"
     workers = f"reboots {workers}" if reboots_workers(plan) else workers
     if plan.bump:
         return f"this run restarts every master and {workers}; other clients list again on their own"
@@ -271,7 +271,7 @@ def _restart_words(plan: Plan) -> str:
 def footer(plan: Plan) -> str:
     """`Plan: 3 members to restore, 2 workers to restart, 1.2 GiB to send.`"""
     phase = plan.phase(PhaseName.WORKERS)
-    parts = [f"{count(len(plan.masters), 'member')} to restore"] if plan.snapshot else []
+    parts = [f"{pluralize(len(plan.masters), 'member')} to restore"] if plan.snapshot else []
     if plan.undoes:
         parts.append(_relation(plan))
     if plan.kind == "join":
@@ -282,6 +282,6 @@ def footer(plan: Plan) -> str:
         parts.append("files to write")
     elif phase or not plan.undoes:
         verb = "reboot" if reboots_workers(plan) else "restart"
-        parts.append(f"{count(len(restarted_workers(plan)), 'worker')} to {verb}")
-    parts += [f"{size(plan.estimate.upload_bytes)} to send"] if plan.estimate.upload_bytes else []
+        parts.append(f"{pluralize(len(restarted_workers(plan)), 'worker')} to {verb}")
+    parts += [f"{format_size(plan.estimate.upload_bytes)} to send"] if plan.estimate.upload_bytes else []
     return f"Plan: {', '.join(parts)}."

@@ -8,10 +8,10 @@ from typing import Literal
 
 from orchestrator.core.model.document import Document
 from orchestrator.core.objects.names import kubectl_name, kubectl_resource
-from orchestrator.core.objects.recovery import NAMESPACES, Fate, Item, Outcome, Recovery
-from orchestrator.core.text import count, few
-from orchestrator.etcd.frozen import Frozen
-from orchestrator.etcd.registry import ObjectKey
+from orchestrator.core.objects.recovery import NAMESPACES, Item, Outcome, Recovery, RecoveryAction
+from orchestrator.core.text import pluralize, truncate_list
+from orchestrator.frozen import Frozen
+from orchestrator.kubernetes.registry import ObjectKey
 
 
 class RecoveredObject(Frozen):
@@ -21,7 +21,7 @@ class RecoveredObject(Frozen):
     resource: str
     namespace: str
     name: str
-    fate: Fate
+    fate: RecoveryAction
     why: str
     refused: str
     failed: str
@@ -51,16 +51,16 @@ class RecoveryDocument(Document):
 
 
 _FATES = {
-    Fate.CREATE: ("create", "{}, in this order"),
-    Fate.RECONNECT: ("reconnect", "{}: existing ones, to their claims or owners"),
-    Fate.REPLACE: ("replace", "{}, different in the cluster and maybe newer"),
-    Fate.DIFFERS: ("left alone", "{}, different in the cluster and maybe newer (see --replace)"),
-    Fate.SAME: ("the same", "{}"),
-    Fate.IN_THE_WAY: ("in the way", "{}, not recovered"),
-    Fate.UNREADABLE: ("unreadable", "{}, not recovered"),
-    Fate.ENDED: ("left out", "{}, finished: would run again"),
-    Fate.EXCLUDED: ("left out", "{}, of kinds that are recovered only by name"),
-    Fate.MADE_AGAIN: ("left out", "{}, recreated by the cluster"),
+    RecoveryAction.CREATE: ("create", "{}, in this order"),
+    RecoveryAction.RECONNECT: ("reconnect", "{}: existing ones, to their claims or owners"),
+    RecoveryAction.REPLACE: ("replace", "{}, different in the cluster and maybe newer"),
+    RecoveryAction.DIFFERS: ("left alone", "{}, different in the cluster and maybe newer (see --replace)"),
+    RecoveryAction.SAME: ("the same", "{}"),
+    RecoveryAction.IN_THE_WAY: ("in the way", "{}, not recovered"),
+    RecoveryAction.UNREADABLE: ("unreadable", "{}, not recovered"),
+    RecoveryAction.ENDED: ("left out", "{}, finished: would run again"),
+    RecoveryAction.EXCLUDED: ("left out", "{}, of kinds that are recovered only by name"),
+    RecoveryAction.MADE_AGAIN: ("left out", "{}, recreated by the cluster"),
 }
 
 
@@ -73,17 +73,19 @@ def recovery_lines(snapshot: str, cluster: str, made: Recovery) -> Iterator[tupl
     for fate, (label, words) in _FATES.items():
         items = [it for it in made.items if it.fate is fate]
         if items:
-            yield label, words.format(count(len(items), "object"))
-            yield from (("", line) for line in _names([it for it in items if it.why or fate is not Fate.SAME]))
-    yield from _changes([it for it in made.items if it.fate is Fate.CREATE])
+            yield label, words.format(pluralize(len(items), "object"))
+            yield from (
+                ("", line) for line in _names([it for it in items if it.why or fate is not RecoveryAction.SAME])
+            )
+    yield from _changes([it for it in made.items if it.fate is RecoveryAction.CREATE])
     if made.missing:
-        yield "missing", f"{count(len(made.missing), 'cluster-wide object')}, not recovered by this command"
+        yield "missing", f"{pluralize(len(made.missing), 'cluster-wide object')}, not recovered by this command"
         needed = {key: f"for {kubectl_name(user)}" for key, user in made.missing.items()}
-        yield from (("", line) for line in few(tuple(_reasons(needed))))
+        yield from (("", line) for line in truncate_list(tuple(_reasons(needed))))
     yield from _incomplete(made.unknown)
     if made.refused:
-        yield "refused", f"the API server would refuse {count(len(made.refused), 'object')}"
-        yield from (("", line) for line in few(tuple(_reasons(made.refused))))
+        yield "refused", f"the API server would refuse {pluralize(len(made.refused), 'object')}"
+        yield from (("", line) for line in truncate_list(tuple(_reasons(made.refused))))
 
 
 def _changes(created: Sequence[Item]) -> Iterator[tuple[str, str]]:
@@ -107,9 +109,9 @@ def following_words(made: Recovery) -> Iterator[tuple[str, tuple[str, ...]]]:
 
 def _incomplete(unknown: Mapping[ObjectKey, tuple[str, ...]]) -> Iterator[tuple[str, str]]:
     if unknown:
-        yield "incomplete", f"{count(len(unknown), 'object')}, without fields that this program does not know"
+        yield "incomplete", f"{pluralize(len(unknown), 'object')}, without fields that this program does not know"
         fields = {key: ", ".join(paths) for key, paths in unknown.items()}
-        yield from (("", line) for line in few(tuple(_reasons(fields))))
+        yield from (("", line) for line in truncate_list(tuple(_reasons(fields))))
 
 
 def _names(items: Sequence[Item]) -> Iterator[str]:
@@ -117,8 +119,8 @@ def _names(items: Sequence[Item]) -> Iterator[str]:
     for resource, group in groupby(items, key=lambda it: kubectl_resource(it.key)):
         found = tuple(group)
         if plain := [it.key.full_name for it in found if not it.why]:
-            yield f"{resource} {', '.join(few(plain))}"
-        yield from few([f"{resource} {it.key.full_name}: {it.why}" for it in found if it.why])
+            yield f"{resource} {', '.join(truncate_list(plain))}"
+        yield from truncate_list([f"{resource} {it.key.full_name}: {it.why}" for it in found if it.why])
 
 
 def _reasons(why: Mapping[ObjectKey, str]) -> Iterator[str]:
@@ -129,10 +131,10 @@ def result_lines(made: Recovery, outcome: Outcome) -> Iterator[tuple[str, str]]:
     """How it ended."""
     failed = outcome.failed
     done = len(made.written) - len(failed)
-    yield "recovered", f"{done:,} of {count(len(made.written), 'object')}"
+    yield "recovered", f"{done:,} of {pluralize(len(made.written), 'object')}"
     yield from _incomplete({key: paths for key, paths in made.unknown.items() if key not in failed})
-    yield from (("changed", line) for line in few(tuple(_reasons(outcome.remarks))))
-    yield from (("failed", line) for line in few(tuple(_reasons(failed))))
+    yield from (("changed", line) for line in truncate_list(tuple(_reasons(outcome.remarks))))
+    yield from (("failed", line) for line in truncate_list(tuple(_reasons(failed))))
 
 
 def recovery_json(snapshot: str, cluster: str, made: Recovery, outcome: Outcome | None = None) -> RecoveryDocument:

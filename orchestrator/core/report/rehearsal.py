@@ -6,10 +6,10 @@ from collections.abc import Iterator
 from typing import Literal
 
 from orchestrator.core.model.document import Document
-from orchestrator.core.snapshots.api_rehearsal import ApiRehearsal
-from orchestrator.core.snapshots.rehearsal import Rehearsal
-from orchestrator.core.text import count, duration, few, listed, size
-from orchestrator.etcd.frozen import Frozen, HashNumber
+from orchestrator.core.rehearsal.api import ApiRehearsal
+from orchestrator.core.rehearsal.result import Rehearsal
+from orchestrator.core.text import format_duration, format_size, join_names, pluralize, truncate_list
+from orchestrator.frozen import Frozen, HashNumber
 
 
 class Content(Frozen):
@@ -53,22 +53,22 @@ def rehearsal_lines(found: Rehearsal) -> Iterator[tuple[str, str]]:
     yield "etcd", f"{found.etcd_version}, on {found.host or 'this laptop'}"
     yield "revision", str(answer.revision)
     yield "HashKV", str(answer.hash_kv)
-    yield "content", f"{count(facts.live_keys, 'key')}, {size(facts.size_bytes)}"
-    yield "time", f"{duration(found.restore_s)} to restore, {duration(found.start_s)} until etcd answered"
+    yield "content", f"{pluralize(facts.live_keys, 'key')}, {format_size(facts.size_bytes)}"
+    yield "time", f"{format_duration(found.restore_s)} to restore, {format_duration(found.start_s)} until etcd answered"
     if found.is_good:
-        manual, aided = duration(found.manual_outage_s), duration(found.aided_outage_s)
+        manual, aided = format_duration(found.manual_outage_s), format_duration(found.aided_outage_s)
         yield "outage", f"about {manual} in a real restore ({aided} if aided), on masters this fast"
     if found.api:
         yield from _api_lines(found.api)
 
 
 def _api_lines(api: ApiRehearsal) -> Iterator[tuple[str, str]]:
-    yield "API server", f"{api.version}, ready after {duration(api.ready_s)}"
-    yield "listed", f"{count(api.objects, 'object')} of {count(api.resources, 'resource')}"
-    for fault in few(api.faults):
+    yield "API server", f"{api.version}, ready after {format_duration(api.ready_s)}"
+    yield "listed", f"{pluralize(api.objects, 'object')} of {pluralize(api.resources, 'resource')}"
+    for fault in truncate_list(api.faults):
         yield "fault", fault
     if api.unread:
-        yield "not listed", f"{listed(api.unread)}: only a webhook of the cluster can convert them"
+        yield "not listed", f"{join_names(api.unread)}: only a webhook of the cluster can convert them"
 
 
 def rehearsal_json(path: str, found: Rehearsal) -> RehearsalDocument:

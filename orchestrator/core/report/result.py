@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from orchestrator.core.backups.host_changes import folder_of
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.model.proof import Proof
@@ -14,9 +15,8 @@ from orchestrator.core.report.plan import Lines, kept_words, masters_words, rebo
 from orchestrator.core.report.served import served_lines
 from orchestrator.core.runs.late import without_options
 from orchestrator.core.runs.result import Result
-from orchestrator.core.snapshots.host_changes import folder_of
-from orchestrator.core.text import duration, few, listed, printable
-from orchestrator.errors import NextStep, ours, program
+from orchestrator.core.text import format_duration, join_names, printable, truncate_list
+from orchestrator.errors import NextStep, suggest_command, suggest_external
 
 
 def result_lines(
@@ -28,7 +28,7 @@ def result_lines(
     if plan.snapshot:
         lines.append(("outage", _outage(plan, result)))
     is_part = result.outage_s is not None and result.outage_s > total_s  # an earlier attempt stopped the services
-    lines.append(("this attempt" if is_part else "total time", duration(total_s)))
+    lines.append(("this attempt" if is_part else "total time", format_duration(total_s)))
     if plan.restored:
         lines += _proof_lines(plan, plan.restored, result)
     elif proof := result.proof:
@@ -37,12 +37,14 @@ def result_lines(
     lines += served_lines(served) if served else ()
     if plan.phase(PhaseName.WORKERS):
         lines.append(("workers", _workers_words(plan, result)))
-    lines += [("old pods", f"{host}: {', '.join(few(names))}") for host, names in result.old_pods.items()]
+    lines += [("old pods", f"{host}: {', '.join(truncate_list(names))}") for host, names in result.old_pods.items()]
     if kept := kept_words(plan):
         back = "`rollback` puts it back, " if plan.kind == "restore" and plan.had_quorum else ""
         lines.append(("old data", f"kept in {kept}; {back}`finish` deletes it{_same_id(plan, result)}"))
     if hosts := hosts_file_kept(plan):
-        lines.append(("hosts file", f"this run's lines stay on {listed(hosts)}: peers may be unreachable without them"))
+        lines.append(
+            ("hosts file", f"this run's lines stay on {join_names(hosts)}: peers may be unreachable without them")
+        )
     if plan.inventory.left_out and plan.kind in ("restore", "rollback"):
         lines.append(("left out", _left_out_words(plan)))
     lines += [(DOWN_LABEL, line) for line in down_lines(result.down)]
@@ -75,42 +77,40 @@ def _late(proof: Proof | None) -> str:
     if not proof or not proof.late:
         return ""
     late = list(proof.late)
-    return (
-        f"; {listed(late)}, started late, by comparison with the others at revision {proof.members[late[0]].revision}"
-    )
+    return f"; {join_names(late)}, started late, by comparison with the others at revision {proof.members[late[0]].revision}"
 
 
 def _left_out_words(plan: Plan) -> str:
     gone = [host.name for host in plan.inventory.left_out]
     old = "it on its old disk" if len(gone) == 1 else "them on their old disks"
-    return f"{listed(gone)}: never start {old}; with an empty one: `join {gone[0]}`"
+    return f"{join_names(gone)}: never start {old}; with an empty one: `join {gone[0]}`"
 
 
 def next_command(plan: Plan, result: Result, served: Served | None = None, identity: str = "") -> NextStep:
     """The next command. It is never `finish`: nobody should delete data before looking at the cluster."""
     if result.failed_workers:
-        return result.next_step or ours("resume", plan.run)
+        return result.next_step or suggest_command("resume", plan.run)
     if result.down:  # an unlock has left a failed member down
-        return ours("join", next(iter(result.down)))
+        return suggest_command("join", next(iter(result.down)))
     if served and served.next_step:
         return served.next_step
     if result.old_pods:
         return END_OLD_PODS
     if plan.kind == "schedule":
-        return ours("backup status")
+        return suggest_command("backup status")
     if plan.kind == "put-back":
         return _after_put_back(plan, identity)
     if plan.kind == "abort" and any(step.name == StepName.COMMIT_OLD_FILES for it in plan.phases for step in it.steps):
-        return ours("check")
+        return suggest_command("check")
     if plan.kind == "abort" and plan.snapshot_path:  # the cluster had no quorum before the restore
         manual = ("--strategy", "manual") if plan.inventory.left_out else ()
-        return ours("plan", "--snapshot", plan.snapshot_path, *without_options(plan), *manual)
+        return suggest_command("plan", "--snapshot", plan.snapshot_path, *without_options(plan), *manual)
     if _lacks_quorum(plan):
         gone = [word for host in plan.inventory.left_out for word in ("--without", host.name)]
-        return ours("check", *gone)
+        return suggest_command("check", *gone)
     if plan.inventory.left_out and plan.kind == "restore":
-        return ours("join", plan.inventory.left_out[0].name)
-    return program("kubectl", "get", "nodes,pods", "--all-namespaces")
+        return suggest_command("join", plan.inventory.left_out[0].name)
+    return suggest_external("kubectl", "get", "nodes,pods", "--all-namespaces")
 
 
 def _after_put_back(plan: Plan, identity: str) -> NextStep:
@@ -119,10 +119,10 @@ def _after_put_back(plan: Plan, identity: str) -> NextStep:
     written = [step.host for phase in plan.phases for step in phase.steps if step.name == StepName.COMMIT_FILES]
     alive = [fact.host for fact in plan.facts if fact.cluster_id and fact.host not in written]
     if 2 * len(alive) > len(plan.masters):
-        return ours("join", written[0])
+        return suggest_command("join", written[0])
     secret = ("--identity", identity) if identity else ()
     gone = [word for host in plan.inventory.left_out for word in ("--without", host.name)]
-    return ours("restore", "--snapshot", folder_of(plan.snapshot_path), *secret, *gone)
+    return suggest_command("restore", "--snapshot", folder_of(plan.snapshot_path), *secret, *gone)
 
 
 def _lacks_quorum(plan: Plan) -> bool:
@@ -159,9 +159,11 @@ def _verdict(plan: Plan, result: Result) -> str:
 def _outage(plan: Plan, result: Result) -> str:
     if result.outage_s is None:
         return "unknown: an earlier attempt stopped the services"
-    apart = [f"{duration(result.etcd_outage_s)} without etcd"] if result.etcd_outage_s else []
-    apart += [f"{duration(result.dwell_s)} of it fixed waits"] if result.dwell_s else []
-    apart += [f"{duration(result.paused_s)} for the persistent volumes not counted"] if round(result.paused_s) else []
+    apart = [f"{format_duration(result.etcd_outage_s)} without etcd"] if result.etcd_outage_s else []
+    apart += [f"{format_duration(result.dwell_s)} of it fixed waits"] if result.dwell_s else []
+    apart += (
+        [f"{format_duration(result.paused_s)} for the persistent volumes not counted"] if round(result.paused_s) else []
+    )
     api = plan.phase(PhaseName.API)
     span = "from the first service stopped to the last member proven"
     if api and api.barrier:
@@ -169,13 +171,13 @@ def _outage(plan: Plan, result: Result) -> str:
         has_controllers = not values.isdisjoint(("controller_pods", "controller_units"))
         span = "from the first service stopped until the API servers are ready"
         span += " and the controllers run" if has_controllers else ""
-    return f"{duration(result.outage_s)}, {span}" + (f" ({', '.join(apart)})" if apart else "")
+    return f"{format_duration(result.outage_s)}, {span}" + (f" ({', '.join(apart)})" if apart else "")
 
 
 def _workers_words(plan: Plan, result: Result) -> str:
     if result.failed_workers:
-        return f"failed: {listed(result.failed_workers)}; the watches of hosts that are not restarted are stale"
-    skipped = listed([host.name for host in plan.inventory.skipped])
+        return f"failed: {join_names(result.failed_workers)}; the watches of hosts that are not restarted are stale"
+    skipped = join_names([host.name for host in plan.inventory.skipped])
     if restarted := restarted_workers(plan):
         verb = "rebooted" if reboots_workers(plan) else "restarted"
         return f"{len(restarted)} {verb} and Ready" + (f"; skipped: {skipped}" if skipped else "")

@@ -27,9 +27,9 @@ from orchestrator.core.report.plan import TITLES, heading, identity, subject
 from orchestrator.core.report.result import result_lines
 from orchestrator.core.runs.result import Result
 from orchestrator.core.runs.timeline import Event, Span, outage, seconds_of, spans
-from orchestrator.core.text import duration, few, harmless
-from orchestrator.etcd.frozen import Frozen
+from orchestrator.core.text import format_duration, strip_controls, truncate_list
 from orchestrator.formats import load_stored, validate_stored
+from orchestrator.frozen import Frozen
 
 Lines = tuple[tuple[str, str], ...]
 
@@ -55,7 +55,7 @@ class Attempt(Frozen):
     error: str = ""
 
 
-class Step(Frozen):
+class StepRecord(Frozen):
     """One attempt at one step on one host. Moments are seconds since 1970."""
 
     host: str
@@ -93,7 +93,7 @@ class Report(Document):
     hosts: tuple[str, ...]
     phases: tuple[str, ...]
     attempts: tuple[Attempt, ...]
-    steps: tuple[Step, ...]
+    steps: tuple[StepRecord, ...]
     tables: tuple[Table, ...] = ()
     result: ResultDocument | None = None
 
@@ -169,12 +169,12 @@ def _sentence(
     if is_running:
         return f"running, in {heading(plan, phase)}"
     why = attempts[-1].error if attempts else ""
-    return harmless(f"stopped in {heading(plan, phase)}{f': {why}' if why else ''}")
+    return strip_controls(f"stopped in {heading(plan, phase)}{f': {why}' if why else ''}")
 
 
 def _warnings(plan: Plan) -> Lines:
     told = gathered((it for it in plan.findings if it.severity is not Severity.INFO), "plan.json has all")
-    return tuple((f"{it.name} {whose}", harmless(it.what)) for whose, it in told)
+    return tuple((f"{it.name} {whose}", strip_controls(it.what)) for whose, it in told)
 
 
 def _attempts(events: Sequence[Event]) -> tuple[Attempt, ...]:
@@ -189,21 +189,21 @@ def _attempts(events: Sequence[Event]) -> tuple[Attempt, ...]:
             found[name] = Attempt(attempt=name, began_s=at_s, **told)
         elif event.get("kind") == "attempt-ended" and found:
             last = list(found.values())[-1]
-            code, error = event.get("exit_code"), harmless(str(event.get("error", "")))
+            code, error = event.get("exit_code"), strip_controls(str(event.get("error", "")))
             found[last.attempt] = last.model_copy(update={"ended_s": at_s, "exit_code": code, "error": error})
     return tuple(found.values())
 
 
-def _step(span: Span, *, is_done: bool) -> Step:
+def _step(span: Span, *, is_done: bool) -> StepRecord:
     """A step. A reboot leaves no end on its host: if the run is complete, a look has proven it."""
-    return Step(
+    return StepRecord(
         host=span.host,
         step=span.step,
         attempt=span.attempt,
         began_s=span.began_s,
         ended_s=span.ended_s,
         ok=span.ok or (is_done and span.ended_s is None),
-        reason=harmless(span.reason),
+        reason=strip_controls(span.reason),
     )
 
 
@@ -237,8 +237,10 @@ def phase_rows(report: Report) -> tuple[tuple[str, ...], ...]:
         steps = [step for step in report.steps if phase_of(step.step) == name]
         if steps:
             last_s = max(step.ended_s or step.began_s for step in steps)
-            took = duration(last_s - min(step.began_s for step in steps))
-            failed = "; ".join(few([f"{it.step} on {it.host}: {it.reason or 'no end'}" for it in steps if not it.ok]))
+            took = format_duration(last_s - min(step.began_s for step in steps))
+            failed = "; ".join(
+                truncate_list([f"{it.step} on {it.host}: {it.reason or 'no end'}" for it in steps if not it.ok])
+            )
             rows.append((name, took, str(len(steps)), failed))
     return tuple(rows)
 

@@ -22,7 +22,7 @@ from orchestrator.core.report.losses import all_lost
 from orchestrator.core.report.plan import heading
 from orchestrator.core.report.runbook_files import BEGIN, END, before, block, folder_of, hosts_of, waits
 from orchestrator.core.runs.phases import point_of_no_return
-from orchestrator.core.text import count, printable, quoted
+from orchestrator.core.text import pluralize, printable, shell_line
 
 TEMPLATE = "report/runbook.md"
 HERE = ("the machine with this runbook",)
@@ -76,7 +76,7 @@ def runbook(plan: Plan, templates: Mapping[str, str], name: str) -> str:
         lost=all_lost(plan),
         hosts=[(plan.inventory.host(host), plan.host_keys.get(host, "")) for host in hosts],
         prepare=[_prepare(plan, host, name) for host in hosts],
-        extract=f"sed -n '/^{BEGIN}/,/^{END}/p' {quoted([name])}",
+        extract=f"sed -n '/^{BEGIN}/,/^{END}/p' {shell_line([name])}",
         folders={host: folder_of(plan, host) for host in hosts},
         sections=[_section(plan, phase) for phase in plan.phases],
         files=block(plan, templates),
@@ -85,7 +85,7 @@ def runbook(plan: Plan, templates: Mapping[str, str], name: str) -> str:
 
 def _prepare(plan: Plan, host: str, name: str) -> str:
     """The command that writes the files on a host."""
-    return f"sed -n '/^{BEGIN}/,/^{END}/p' {quoted([name])} | {_over_ssh(plan, host, f'sh -s {host}')}"
+    return f"sed -n '/^{BEGIN}/,/^{END}/p' {shell_line([name])} | {_over_ssh(plan, host, f'sh -s {host}')}"
 
 
 def _over_ssh(plan: Plan, host: str, command: str) -> str:
@@ -98,7 +98,7 @@ def _over_ssh(plan: Plan, host: str, command: str) -> str:
     words += [f"-oUserKnownHostsFile={' '.join(map(str, it.known_hosts))}"] if it.known_hosts else []
     words += ["-p", str(it.port)] if it.port else []
     words += ["-J", jumps] if jumps else []
-    return quoted((*words, _login(it), command))
+    return shell_line((*words, _login(it), command))
 
 
 def _login(host: Host) -> str:
@@ -171,11 +171,11 @@ def _rounds(phase: Phase) -> Iterator[Sequence[Step]]:
 
 def _step(phase: Phase, host: str, steps: Sequence[Step]) -> Typed:
     """The command for these steps of one host."""
-    words = _ORDERS[phase.order].format(batch=count(phase.batch, "host"))
+    words = _ORDERS[phase.order].format(batch=pluralize(phase.batch, "host"))
     if questions := [step.act.question for step in steps if isinstance(step.act, Pause)]:
         words = markdown_text(questions[0])
     if isinstance(steps[-1].act, Reboot):
-        return Typed((host,), (quoted(steps[-1].act.argv),), words=words)
+        return Typed((host,), (shell_line(steps[-1].act.argv),), words=words)
     names, last = " ".join(step.name for step in steps), steps[-1].name
     if phase.order is Order.ROLLING and waits(steps[-1]):
         return Typed((host,), (f"./step {names} && ./check {last}",), f"{last}: yes", words)
@@ -201,12 +201,12 @@ def _elsewhere(plan: Plan, step: Step) -> Iterator[Typed]:
                 is_tool = plan.tool is not None and push.sha256 == plan.tool.sha256
                 path = plan.tool.path if plan.tool and is_tool else plan.snapshot_path
                 words = f"Copy this file, unpacked. Its sha256 is {push.sha256}."
-                yield Typed(HERE, (f"{into} <{quoted([path])}",), words=words)
+                yield Typed(HERE, (f"{into} <{shell_line([path])}",), words=words)
         case LocalHook() as hook:
             first = plan.masters[0]
             known = _over_ssh(
                 plan, first, shlex.join(("cat", f"{plan.inventory.host(first).paths.state}/{plan.run}/plan.json"))
             )
             words = "Run your hook for the persistent volumes. All masters are down until you continue."
-            run = f'ORCHESTRATOR_FACTS="$PWD/plan.json" {quoted(hook.command_line)}'
+            run = f'ORCHESTRATOR_FACTS="$PWD/plan.json" {shell_line(hook.command_line)}'
             yield Typed(HERE, (f"{known} >plan.json", run), words=words)

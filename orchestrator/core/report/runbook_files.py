@@ -16,7 +16,7 @@ from collections.abc import Iterator, Mapping
 from orchestrator.core.model.call import Exec, Script
 from orchestrator.core.model.header import ECHO, assignments
 from orchestrator.core.model.hooks import Hook, LocalHook
-from orchestrator.core.model.plan import Judge, Look, Pause, Phase, Plan, Probe, Push, Reboot, Step
+from orchestrator.core.model.plan import Judge, Pause, Phase, Plan, Probe, Push, Query, Reboot, Step
 from orchestrator.core.scripts import FUNCTIONS
 
 FOLDER = "by-hand"
@@ -32,7 +32,7 @@ def folder_of(plan: Plan, host: str) -> str:
     return f"{plan.inventory.host(host).paths.state}/{plan.run}/{FOLDER}"
 
 
-def before(phase: Phase) -> tuple[Look, ...]:
+def before(phase: Phase) -> tuple[Query, ...]:
     """What must be true before a phase's first step. Time has passed, so all of it is asked."""
     probes = [phase.requires, *(step.requires for step in phase.steps)]
     looks = (look for probe in probes if probe for look in probe.looks)

@@ -10,8 +10,8 @@ from orchestrator.core.report.plan import kept_words
 from orchestrator.core.runs.down import Down
 from orchestrator.core.runs.past import PastRun, RunHistory
 from orchestrator.core.runs.timeline import moment
-from orchestrator.core.text import duration
-from orchestrator.errors import ours
+from orchestrator.core.text import format_duration
+from orchestrator.errors import suggest_command
 
 HEADINGS = ("run", "kind", "when", "outcome")
 
@@ -20,7 +20,7 @@ def run_rows(history: RunHistory, now_s: float) -> Iterator[tuple[str, ...]]:
     """Yield ``HEADINGS``, and a row for each run, the newest first."""
     rows = [(run, "?", "?", "unreadable") for run in history.unreadable]
     rows += [
-        (run.plan.run, run.plan.kind, f"{duration(now_s - moment(run.plan.made_at_utc))} ago", outcome(run))
+        (run.plan.run, run.plan.kind, f"{format_duration(now_s - moment(run.plan.made_at_utc))} ago", outcome(run))
         for run in history.runs
     ]
     yield HEADINGS
@@ -31,7 +31,7 @@ def left_lines(run: PastRun, inventory: str) -> tuple[tuple[str, str], ...]:
     """What a run still keeps, and the commands that undo it or delete that."""
     if not run.can:
         return ()
-    commands = ((command, ours(command, run.plan.run).line(inventory)) for command in run.can)
+    commands = ((command, suggest_command(command, run.plan.run).line(inventory)) for command in run.can)
     snapshot = (("snapshot", f"of run {run.plan.undoes}, on the masters"),) if run.plan.kind == "rollback" else ()
     return ("old data", kept_words(run.plan) or "none"), *snapshot, *commands
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from orchestrator.core.proof.served import Served
-from orchestrator.core.text import count, few, listed
+from orchestrator.core.text import join_names, pluralize, truncate_list
 
 Lines = tuple[tuple[str, str], ...]
 
@@ -11,10 +11,10 @@ Lines = tuple[tuple[str, str], ...]
 def served_lines(found: Served) -> Lines:
     """A line that says what is proven, or one for each failure with its remedy; then what was not asked, and why."""
     lines = [("API servers", _verdict(found))]
-    lines += [("API fault", text) for text in few([f"{it}; {it.remedy}" for it in found.failures])]
-    lines += [("not checked", text) for text in few(found.unchecked)]
+    lines += [("API fault", text) for text in truncate_list([f"{it}; {it.remedy}" for it in found.failures])]
+    lines += [("not checked", text) for text in truncate_list(found.unchecked)]
     if found.uncounted:
-        lines.append(("not counted", f"{listed(found.uncounted)}: no API serves them"))
+        lines.append(("not counted", f"{join_names(found.uncounted)}: no API serves them"))
     return tuple(lines)
 
 
@@ -22,11 +22,11 @@ def _verdict(found: Served) -> str:
     total, asked = len(found.answers), found.asked
     ready = f"{sum(it.is_ready for it in found.answers)} of {total} ready"
     if found.failures:
-        return f"not proven: {ready}, {count(len(found.failures), 'failure')}"
+        return f"not proven: {ready}, {pluralize(len(found.failures), 'failure')}"
     if not asked:
         return f"not proven: {ready}, and nothing more could be checked"
-    held = f"hold the snapshot's objects ({count(found.counted, 'resource')}), " if found.counted else ""
-    nodes = f"{count(found.ready_nodes, 'Node')} Ready"
+    held = f"hold the snapshot's objects ({pluralize(found.counted, 'resource')}), " if found.counted else ""
+    nodes = f"{pluralize(found.ready_nodes, 'Node')} Ready"
     if found.unchecked:
         return f"checked in part: {len(asked)} of {total} answer, {held}{nodes}"
     return f"proven: {len(asked)} of {total} answer, {held}watches fresh, controllers at work, {nodes}"

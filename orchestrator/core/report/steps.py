@@ -12,7 +12,7 @@ from orchestrator.core.report.plan import (
     Lines,
     hosts_words,
 )
-from orchestrator.core.text import MOST, count, duration, printable, quoted, size
+from orchestrator.core.text import MAX_LISTED, format_duration, format_size, pluralize, printable, shell_line
 from orchestrator.core.timeouts import STAGGER_S
 
 
@@ -65,8 +65,8 @@ def _order_words(phase: Phase) -> str:
     if phase.order is Order.STAGGERED and len({step.host for step in phase.steps}) > 1:
         return f"members start host by host: the next when the former is done, or after {STAGGER_S:.0f} s"
     if phase.order is Order.ROLLING and phase.steps:
-        end = f"more than {count(phase.max_failures, 'failure')}" if phase.max_failures else "a failure"
-        return f"{count(phase.batch, 'host')} at a time; no more batches after {end}"
+        end = f"more than {pluralize(phase.max_failures, 'failure')}" if phase.max_failures else "a failure"
+        return f"{pluralize(phase.batch, 'host')} at a time; no more batches after {end}"
     return ""
 
 
@@ -93,15 +93,15 @@ def act_words(plan: Plan, step: Step) -> str:
     """The exact command of a step, or words for an act that is not a command."""
     match step.act:
         case Exec(argv=argv) | Reboot(argv=argv):
-            return quoted(argv)
+            return shell_line(argv)
         case Hook() | LocalHook() as hook:
-            return quoted(hook.command_line)
+            return shell_line(hook.command_line)
         case Script() as script:
-            return quoted(plan.command(script).words)
+            return shell_line(plan.command(script).words)
         case Push() as push:
             source = f"{push.source_host}:{push.source_path}" if push.source_host else plan.snapshot_path
-            amount = f" ({size(push.size_bytes)})" if push.size_bytes else ""
-            return f"push {quoted((source,))} to {quoted((push.path,))}{amount}"
+            amount = f" ({format_size(push.size_bytes)})" if push.size_bytes else ""
+            return f"push {shell_line((source,))} to {shell_line((push.path,))}{amount}"
         case Pause(question=question, answer_flag=flag):
             return f"ask: {question} (or resume with {flag})"
 
@@ -127,8 +127,8 @@ def probe_words(plan: Plan, probe: Probe) -> str:
             asked = dict.fromkeys(_question(plan, look.call) for look in probe.looks)
             words = f"on {hosts_words(plan, hosts)}: {'; '.join(asked)}"
     since = f" since phase {probe.since}" if probe.since else ""
-    times = [f"for {duration(probe.dwell_s)}{since}"] if probe.dwell_s else []
-    times += [f"within {duration(probe.wait_s)}"] if probe.wait_s else []
+    times = [f"for {format_duration(probe.dwell_s)}{since}"] if probe.dwell_s else []
+    times += [f"within {format_duration(probe.wait_s)}"] if probe.wait_s else []
     return printable(f"{words} ({', '.join(times)})" if times else words)
 
 
@@ -137,7 +137,10 @@ def commands(plan: Plan, phase: Phase) -> tuple[tuple[str, str, str], ...]:
     probes = (phase.requires, *(step.done_if for step in phase.steps), phase.barrier)
     said = [("run", act_words(plan, step), _where(step)) for step in phase.steps]
     said += [
-        ("look", quoted(plan.command(look.call).words), look.host) for probe in probes if probe for look in probe.looks
+        ("look", shell_line(plan.command(look.call).words), look.host)
+        for probe in probes
+        if probe
+        for look in probe.looks
     ]
     hosts: dict[tuple[str, str], dict[str, None]] = {}
     for verb, command, host in said:
@@ -155,7 +158,7 @@ def _like_one_another(plan: Plan, lines: Sequence[tuple[str, str, str]]) -> Iter
         words = " ".join(_without(workers, word) for word in command.split(" "))
         alike.setdefault((verb, "WORKER" if where in workers else where, words), []).append(line)
     for (verb, where, _), same in alike.items():
-        if len(same) <= MOST:
+        if len(same) <= MAX_LISTED:
             yield from same
         else:
             yield same[0]
@@ -169,4 +172,4 @@ def _without(workers: set[str], word: str) -> str:
 
 
 def _question(plan: Plan, call: Exec | Script) -> str:
-    return call.question or (call.file if isinstance(call, Script) else f"`{quoted(call.argv)}` succeeds")
+    return call.question or (call.file if isinstance(call, Script) else f"`{shell_line(call.argv)}` succeeds")

@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from enum import StrEnum
 
 from orchestrator.core.model.call import Script
-from orchestrator.core.model.outcome import ActRecord, ActState
+from orchestrator.core.model.outcome import ActionRecord, ActionState
 from orchestrator.core.model.plan import Plan, Step
 from orchestrator.core.model.step_name import PhaseName, StepName, phase_of, step_name
 from orchestrator.core.runs.late import marker_of
@@ -78,12 +78,12 @@ def _stopped_by_phase(plan: Plan, host: str, steps: Sequence[Step]) -> dict[Phas
 
 def _on_host(
     steps: Sequence[Step],
-    records: Sequence[ActRecord],
+    records: Sequence[ActionRecord],
     before: Sequence[Component],
     by_phase: Mapping[PhaseName | None, Sequence[Component]],
 ) -> tuple[Component, ...]:
     stopped = set(before)
-    for name in (step_name(record.step) for record in records if record.state is not ActState.WAITING):
+    for name in (step_name(record.step) for record in records if record.state is not ActionState.WAITING):
         if name:
             stopped.update((Component.HOLD,) if name is StepName.STOP_HOLD else by_phase.get(phase_of(name), ()))
     if Component.UNKNOWN in stopped:  # the host answers again, but what the earlier run did there is still unknown
@@ -91,7 +91,7 @@ def _on_host(
     return tuple(part for part, names in _STARTED_BY.items() if part in stopped and not _has_run(names, steps, records))
 
 
-def _has_run(names: Sequence[StepName], steps: Sequence[Step], records: Sequence[ActRecord]) -> bool:
+def _has_run(names: Sequence[StepName], steps: Sequence[Step], records: Sequence[ActionRecord]) -> bool:
     """Return whether the last step with one of these names is done. One that was found done has no marker."""
     last = max((index for index, step in enumerate(steps) if step.name in names), default=len(steps))
     return any(judge_past(step, records) is Before.DONE for step in steps[last:])

@@ -9,13 +9,13 @@ import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 
-from orchestrator.core.model.outcome import ActRecord, ActState, Ended, Outcome, Output, Settled
-from orchestrator.core.text import whole_number
+from orchestrator.core.model.outcome import ActionOutcome, ActionRecord, ActionResult, ActionState, Output, SettleResult
+from orchestrator.core.text import to_int
 
 LOOKED = "looked\n"
 """What a host prints between the ends of acts and the answer to the look that travelled with them."""
 
-Records = Mapping[str, Sequence[ActRecord]]
+Records = Mapping[str, Sequence[ActionRecord]]
 """The markers of one run, by host."""
 
 TIMED_OUT = 124
@@ -63,9 +63,9 @@ class Part:
     sha256: str
 
 
-def parse_settle(text: str) -> Settled:
+def parse_settle(text: str) -> SettleResult:
     """Parse the answer of ``settle``. Raises ValueError if its last line is missing, or a record cannot be read."""
-    records: list[ActRecord] = []
+    records: list[ActionRecord] = []
     for words in _lines(text):
         match words:
             case ["act", step, attempt, state, code]:
@@ -73,15 +73,15 @@ def parse_settle(text: str) -> Settled:
             case ["act", *_]:
                 raise ValueError(f"invalid record of a step: {' '.join(words)}")
             case ["settled"]:
-                return Settled(tuple(records))
+                return SettleResult(tuple(records))
             case ["fenced", newer]:
-                return Settled(fenced_by=newer)
+                return SettleResult(fenced_by=newer)
             case ["busy", step]:
-                return Settled(busy_with=step)
+                return SettleResult(busy_with=step)
     raise ValueError("the host's answer to settle is incomplete")
 
 
-def parse_acts(text: str) -> tuple[ActRecord, ...]:
+def parse_acts(text: str) -> tuple[ActionRecord, ...]:
     """Parse lines of `act STEP ATTEMPT STATE EXIT`, which ``settle`` and ``observe/run.sh`` print.
 
     A step whose end cannot be read has begun and counts as died. Other lines are skipped.
@@ -93,22 +93,22 @@ def parse_acts(text: str) -> tuple[ActRecord, ...]:
         try:
             found.append(_record(*words[1:]))
         except (ValueError, TypeError):
-            found.append(ActRecord(words[1], number(words[2]), ActState.DIED, None))
+            found.append(ActionRecord(words[1], number(words[2]), ActionState.DIED, None))
     return tuple(found)
 
 
-def parse_acted(output: Output) -> tuple[Outcome, ...]:
+def parse_acted(output: Output) -> tuple[ActionOutcome, ...]:
     """Parse the answer of ``act`` and of the look that followed it, if one did. Raises ValueError."""
     said, looked, answer = output.stdout.partition(f"\n{LOOKED}".encode())
     ends = parse_ends(said.decode("utf-8", "replace"))
     if looked and ends:
-        return (*ends[:-1], replace(ends[-1], seen=Output(output.exit_code, answer, output.stderr)))
+        return (*ends[:-1], replace(ends[-1], query_output=Output(output.exit_code, answer, output.stderr)))
     return ends
 
 
-def parse_ends(text: str) -> tuple[Outcome, ...]:
+def parse_ends(text: str) -> tuple[ActionOutcome, ...]:
     """Parse the answer of ``act``: how each act ended; empty if one still waits or runs. Raises ValueError."""
-    ends: list[Outcome] = []
+    ends: list[ActionOutcome] = []
     for part in re.split(r"\n(?! )", text):  # a log's lines begin with a blank
         line, *lines = part.split("\n ")
         log = "\n".join(lines)
@@ -116,19 +116,19 @@ def parse_ends(text: str) -> tuple[Outcome, ...]:
             case ["ended", code]:
                 ends.append(_ended(int(code), log))
             case ["died", "-"]:
-                ends.append(Outcome(Ended.DIED, None, log, "it began but did not end, and no longer runs"))
+                ends.append(ActionOutcome(ActionResult.DIED, None, log, "it began but did not end, and no longer runs"))
             case ["fenced", newer]:
-                ends.append(Outcome(Ended.FENCED, detail=fenced(newer)))
+                ends.append(ActionOutcome(ActionResult.FENCED, detail=fenced(newer)))
             case ["waiting" | "running", "-"]:
                 return ()
             case ["refused"]:
-                ends.append(Outcome(Ended.FAILED, detail="the host could not start it"))
+                ends.append(ActionOutcome(ActionResult.FAILED, detail="the host could not start it"))
     if not ends:
         raise ValueError("the host's answer has no state of the step")
     return tuple(ends)
 
 
-def parse_part(text: str) -> Part | Outcome:
+def parse_part(text: str) -> Part | ActionOutcome:
     """Parse the answer of ``part`` or ``finish``: the part to continue from, or how the push ended. Raises
     ValueError."""
     for words in _lines(text):
@@ -136,13 +136,13 @@ def parse_part(text: str) -> Part | Outcome:
             case ["have", size_bytes, sha256]:
                 return Part(int(size_bytes), sha256)
             case ["whole"]:
-                return Outcome(Ended.DONE, 0)
+                return ActionOutcome(ActionResult.DONE, 0)
             case ["wrong", sha256]:
-                return Outcome(Ended.FAILED, detail=f"the file that arrived has sha256 {sha256}")
+                return ActionOutcome(ActionResult.FAILED, detail=f"the file that arrived has sha256 {sha256}")
             case ["fenced", newer]:
-                return Outcome(Ended.FENCED, detail=fenced(newer))
+                return ActionOutcome(ActionResult.FENCED, detail=fenced(newer))
             case ["busy"]:
-                return Outcome(Ended.FAILED, detail="another step held the host's lock for too long")
+                return ActionOutcome(ActionResult.FAILED, detail="another step held the host's lock for too long")
     raise ValueError("the host's answer has no state of the push")
 
 
@@ -157,20 +157,22 @@ def is_later(attempt: str, mine: str) -> bool:
 
 
 def number(attempt: str) -> int:
-    return whole_number(attempt.partition("-")[0])
+    return to_int(attempt.partition("-")[0])
 
 
 def _lines(text: str) -> list[list[str]]:
     return [line.split() for line in text.splitlines()]
 
 
-def _record(step: str, attempt: str, state: str, code: str) -> ActRecord:
+def _record(step: str, attempt: str, state: str, code: str) -> ActionRecord:
     if not _ATTEMPT.fullmatch(attempt):
         raise ValueError(f"{attempt!r} is not an attempt")
-    return ActRecord(step, number(attempt), ActState(state), None if code == "-" else int(code))
+    return ActionRecord(step, number(attempt), ActionState(state), None if code == "-" else int(code))
 
 
-def _ended(code: int, log: str) -> Outcome:
+def _ended(code: int, log: str) -> ActionOutcome:
     if code == 0:
-        return Outcome(Ended.DONE, 0, log)
-    return Outcome(Ended.FAILED, code, log, detail="it timed out" if code == TIMED_OUT else f"exit status {code}")
+        return ActionOutcome(ActionResult.DONE, 0, log)
+    return ActionOutcome(
+        ActionResult.FAILED, code, log, detail="it timed out" if code == TIMED_OUT else f"exit status {code}"
+    )

@@ -32,7 +32,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from orchestrator.core.model.hooks import BEGUN
-from orchestrator.core.model.outcome import ActRecord
+from orchestrator.core.model.outcome import ActionRecord
 from orchestrator.core.model.plan import Phase, Plan, Step
 from orchestrator.core.model.step_name import PhaseName, StepName
 
@@ -66,7 +66,7 @@ PHASES: dict[PhaseName, PhaseRule] = {
 }
 
 
-def open_phase(plan: Plan, records: Sequence[ActRecord]) -> int:
+def open_phase(plan: Plan, records: Sequence[ActionRecord]) -> int:
     """The index of the phase at which a run continues: the last one in which a step has begun, or else the first.
 
     A phase begins only after the barrier of the previous phase, so all earlier phases are done.

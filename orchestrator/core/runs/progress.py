@@ -8,12 +8,12 @@ from itertools import pairwise
 
 from orchestrator.core.model.call import Exec, Script
 from orchestrator.core.model.hooks import BEGUN, Hook, LocalHook
-from orchestrator.core.model.outcome import ActRecord, ActState, Answer, Ended, Verdict
-from orchestrator.core.model.plan import Look, Order, Phase, Plan, Push, Step
+from orchestrator.core.model.outcome import ActionRecord, ActionResult, ActionState, Answer, ProbeVerdict
+from orchestrator.core.model.plan import Order, Phase, Plan, Push, Query, Step
 from orchestrator.core.model.step_name import PhaseName, step_name
 from orchestrator.core.runs.markers import was_cut_off
 from orchestrator.core.runs.result import StepEnd
-from orchestrator.core.text import MOST, few, one_per_line, with_advice
+from orchestrator.core.text import MAX_LISTED, one_per_line, truncate_list, with_advice
 from orchestrator.core.timeouts import SLOW_REMEDY, STAGGER_S
 from orchestrator.errors import (
     HaltedError,
@@ -22,7 +22,7 @@ from orchestrator.errors import (
     OrchestratorError,
     UnprovenError,
     UnreachableError,
-    ours,
+    suggest_command,
 )
 
 CLAIMED_BY_ANOTHER = 11
@@ -38,33 +38,33 @@ class Before(StrEnum):
     DIED = "died"
 
 
-def records_of(step: Step, records: Mapping[str, Sequence[ActRecord]]) -> Sequence[ActRecord]:
+def records_of(step: Step, records: Mapping[str, Sequence[ActionRecord]]) -> Sequence[ActionRecord]:
     """The markers that concern a step: those on its host; for a hook on the laptop, those on every host."""
     if isinstance(step.act, LocalHook):
         return [record for host in records.values() for record in host]
     return records.get(step.host, ())
 
 
-def judge_past(step: Step, records: Sequence[ActRecord]) -> Before:
+def judge_past(step: Step, records: Sequence[ActionRecord]) -> Before:
     """Judge a step by its markers; the newest attempt decides."""
     if isinstance(step.act, Hook | LocalHook):
         return _judge_hook(step, records)
     mine = sorted((record for record in records if record.step == step.name), key=lambda record: record.attempt)
-    begun = [record for record in mine if record.state is not ActState.WAITING]
+    begun = [record for record in mine if record.state is not ActionState.WAITING]
     if not begun:
         return Before.NEVER
     last = begun[-1]
-    if last.state is ActState.ENDED:
+    if last.state is ActionState.ENDED:
         return Before.DONE if last.exit_code == 0 else Before.FAILED
     return Before.DIED
 
 
-def _judge_hook(step: Step, records: Sequence[ActRecord]) -> Before:
+def _judge_hook(step: Step, records: Sequence[ActionRecord]) -> Before:
     """Judge a hook. It has failed only if it reported so itself. If it was cut off, its result is unknown: it died."""
-    begun = [it for it in records if it.step in (step.name, step.name + BEGUN) and it.state is not ActState.WAITING]
+    begun = [it for it in records if it.step in (step.name, step.name + BEGUN) and it.state is not ActionState.WAITING]
     newest = max((it.attempt for it in begun), default=0)
     ends = [
-        it.exit_code for it in begun if it.attempt == newest and it.step == step.name and it.state is ActState.ENDED
+        it.exit_code for it in begun if it.attempt == newest and it.step == step.name and it.state is ActionState.ENDED
     ]
     if not ends or ends[0] is None:
         return Before.DIED if begun else Before.NEVER
@@ -123,7 +123,9 @@ def _staggered(steps: Sequence[Step]) -> Iterator[tuple[Sequence[Step], float]]:
     yield [step for its in waiting.values() for step in its], STAGGER_S
 
 
-def travel_together(steps: Sequence[Step], records: Mapping[str, Sequence[ActRecord]], *, time_has_passed: bool) -> int:
+def travel_together(
+    steps: Sequence[Step], records: Mapping[str, Sequence[ActionRecord]], *, time_has_passed: bool
+) -> int:
     """How many of the next steps one call can hand over: those of one host with nothing to be seen between them."""
     number = 1
     for before, step in pairwise(steps):
@@ -136,10 +138,10 @@ def travel_together(steps: Sequence[Step], records: Mapping[str, Sequence[ActRec
     return number
 
 
-def look_after(step: Step, phase: Phase) -> Look | None:
+def look_after(step: Step, phase: Phase) -> Query | None:
     """The look that travels with a step, because it is the next one at that host: it waits for the step's effect or,
     after the last step of the host, it is the barrier's."""
-    looks: Sequence[Look] = ()
+    looks: Sequence[Query] = ()
     if step.done_if and step.done_if.wait_s:
         looks = step.done_if.looks
     elif phase.barrier and not phase.barrier.dwell_s and step == [it for it in phase.steps if it.host == step.host][-1]:
@@ -171,11 +173,11 @@ def batches(steps: Sequence[Step], size: int) -> Iterator[Sequence[Step]]:
 
 def failure_of(phase: PhaseName, failures: Sequence[StepEnd], run: str) -> OrchestratorError:
     """The error for failed steps: what each host reported, and the exit code that fits."""
-    text = one_per_line(phase, few([str(end) for end in failures]))
+    text = one_per_line(phase, truncate_list([str(end) for end in failures]))
     lost = any(end.answer is Answer.UNKNOWN for end in failures)
     if phase is PhaseName.CLAIM:
         if CLAIMED_BY_ANOTHER in {end.outcome.exit_code for end in failures if end.outcome}:
-            return LockedError(text, ours("status"))
+            return LockedError(text, suggest_command("status"))
         return UnreachableError(text, resume(run)) if lost else OrchestratorError(text, resume(run))
     if phase is PhaseName.START and not lost and any(end.is_unproven for end in failures):
         return _unproven(text, run)
@@ -192,7 +194,7 @@ def _after_hooks(text: str, failures: Sequence[StepEnd], run: str) -> HaltedErro
         if not isinstance(end.step.act, Hook | LocalHook) or end.answer is Answer.UNKNOWN:
             continue
         flag, outcome = end.step.act.answer_flag, end.outcome
-        told = outcome is not None and outcome.ended is Ended.FAILED and not was_cut_off(outcome.exit_code or 0)
+        told = outcome is not None and outcome.result is ActionResult.FAILED and not was_cut_off(outcome.exit_code or 0)
         doubt = doubt or not (told or end.step.rerunnable)
     if doubt:
         return HaltedError(with_advice(text, f"check what it did, and resume with {flag} once its work is done"))
@@ -201,12 +203,12 @@ def _after_hooks(text: str, failures: Sequence[StepEnd], run: str) -> HaltedErro
     return None
 
 
-def shut(phase: PhaseName, verdict: Verdict, run: str) -> OrchestratorError:
+def barrier_error(phase: PhaseName, verdict: ProbeVerdict, run: str) -> OrchestratorError:
     """The error for a barrier that did not open."""
     text = one_per_line(phase, [f"{host}: {reason}" for host, reason in verdict.reasons.items()])
     if phase is PhaseName.START and verdict.answer is not Answer.UNKNOWN:
         return _unproven(text, run)
-    return _halted(phase, text, run, verdict.silent, verdict.slow)
+    return _halted(phase, text, run, verdict.unreachable, verdict.slow)
 
 
 def _halted(phase: PhaseName, text: str, run: str, silent: Sequence[str], slow: Sequence[str]) -> HaltedError:
@@ -222,11 +224,11 @@ def _halted(phase: PhaseName, text: str, run: str, silent: Sequence[str], slow: 
 def failure_of_workers(failures: Sequence[StepEnd], plan: Plan, *, is_resumed: bool) -> HaltedError:
     """The error for hosts that failed in phase workers. A worker that is unreachable in a second attempt, too, is
     skipped by the next command: `restart-workers` can restart it if it ever comes back."""
-    text = one_per_line(PhaseName.WORKERS, few([str(end) for end in failures]))
+    text = one_per_line(PhaseName.WORKERS, truncate_list([str(end) for end in failures]))
     workers = {host.name for host in plan.inventory.workers}
     failed = [end for end in failures if end.step.host in workers]
     if failed:
-        flags = " ".join(f"--without {end.step.host}" for end in failed[:MOST])
+        flags = " ".join(f"--without {end.step.host}" for end in failed[:MAX_LISTED])
         text = with_advice(text, f"`resume` tries again; to skip a worker that is gone for good, add {flags}")
     skipped = [host.name for host in plan.inventory.skipped]
     skipped += [end.step.host for end in failed if is_resumed and end.answer is Answer.UNKNOWN]
@@ -235,7 +237,7 @@ def failure_of_workers(failures: Sequence[StepEnd], plan: Plan, *, is_resumed: b
 
 def resume(run: str, *flags: str) -> NextStep:
     """The command that continues a run."""
-    return ours("resume", run, *flags)
+    return suggest_command("resume", run, *flags)
 
 
 def _unproven(text: str, run: str) -> UnprovenError:

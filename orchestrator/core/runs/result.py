@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
-from orchestrator.core.model.outcome import Answer, Ended, Outcome, Verdict
+from orchestrator.core.model.outcome import ActionOutcome, ActionResult, Answer, ProbeVerdict
 from orchestrator.core.model.plan import Step
 from orchestrator.core.model.proof import Proof
 from orchestrator.errors import NextStep
@@ -21,35 +21,35 @@ class StepEnd:
     ok: bool
     answer: Answer = Answer.YES
     reason: str = ""
-    outcome: Outcome | None = None
+    outcome: ActionOutcome | None = None
     silent: tuple[str, ...] = ()
     slow: tuple[str, ...] = ()
     is_repeat: bool = False
 
     @classmethod
-    def refused(cls, step: Step, verdict: Verdict, outcome: Outcome | None = None) -> StepEnd:
+    def refused(cls, step: Step, verdict: ProbeVerdict, outcome: ActionOutcome | None = None) -> StepEnd:
         """The end of a step that a look has refused."""
         reasons = (why if host == step.host else f"{host}: {why}" for host, why in verdict.reasons.items())
         return cls(
-            step, False, verdict.answer, "; ".join(dict.fromkeys(reasons)), outcome, verdict.silent, verdict.slow
+            step, False, verdict.answer, "; ".join(dict.fromkeys(reasons)), outcome, verdict.unreachable, verdict.slow
         )
 
     @classmethod
-    def failed(cls, step: Step, outcome: Outcome) -> StepEnd:
+    def failed(cls, step: Step, outcome: ActionOutcome) -> StepEnd:
         """The end of a step whose act failed or did not finish."""
-        answer, silent = (Answer.UNKNOWN, (step.host,)) if outcome.ended is Ended.LOST else (Answer.NO, ())
+        answer, silent = (Answer.UNKNOWN, (step.host,)) if outcome.result is ActionResult.LOST else (Answer.NO, ())
         code = f" (exit {outcome.exit_code})" if outcome.exit_code is not None else ""
-        return cls(step, False, answer, f"{outcome.ended}{code}: {outcome.last_words}", outcome, silent)
+        return cls(step, False, answer, f"{outcome.result}{code}: {outcome.last_line}", outcome, silent)
 
     @property
     def act_failed(self) -> bool:
         """Whether the act itself has failed on a host that answers."""
-        return self.outcome is not None and self.outcome.ended not in (Ended.DONE, Ended.LOST)
+        return self.outcome is not None and self.outcome.result not in (ActionResult.DONE, ActionResult.LOST)
 
     @property
     def is_unproven(self) -> bool:
         """Whether the look after the act said no, or any look said that waiting will not help."""
-        acted = self.outcome is not None and self.outcome.ended is Ended.DONE
+        acted = self.outcome is not None and self.outcome.result is ActionResult.DONE
         return not self.ok and self.answer is not Answer.UNKNOWN and (acted or self.answer is Answer.WRONG)
 
     def __str__(self) -> str:

@@ -7,14 +7,14 @@ from dataclasses import dataclass
 from enum import StrEnum
 
 from orchestrator.core.model.hooks import LocalHook
-from orchestrator.core.model.outcome import ActState
+from orchestrator.core.model.outcome import ActionState
 from orchestrator.core.model.plan import Phase, Plan, Push, Step
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.runs.late import FREEING, can_wait, first_by_quorum, late_masters, missed_phases, next_phase
 from orchestrator.core.runs.markers import Records
 from orchestrator.core.runs.phases import open_phase
 from orchestrator.core.runs.progress import Before, by_host, judge_past, records_of
-from orchestrator.core.text import listed
+from orchestrator.core.text import join_names
 
 
 class State(StrEnum):
@@ -120,7 +120,7 @@ def _host(steps: Sequence[Step], everywhere: Records) -> tuple[State, str]:
             case Before.FAILED:
                 code = max((r for r in records if r.step == step.name), key=lambda r: r.attempt).exit_code
                 return State.DOUBT, f"{step.name} failed with exit status {code}"
-            case Before.DIED if any(r.step == step.name and r.state is ActState.RUNNING for r in records):
+            case Before.DIED if any(r.step == step.name and r.state is ActionState.RUNNING for r in records):
                 return State.RUNNING, f"{step.name} is running"
             case Before.DIED:
                 return State.DOUBT, f"{step.name} began but did not end"
@@ -141,7 +141,7 @@ def forgotten(plan: Plan, records: Records, unasked: Collection[str] = ()) -> di
     late = late_masters(plan, records)
     reached = {host: open_phase(plan, its) for host, its in records.items()}
     first, last = first_by_quorum(plan), max(reached.values(), default=0)
-    furthest = listed([host for host, index in reached.items() if index == last])
+    furthest = join_names([host for host, index in reached.items() if index == last])
     found: dict[str, str] = {}
     for index, phase in enumerate(plan.phases[:last]):
         for step in phase.steps:

@@ -11,11 +11,11 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Any
 
-from orchestrator.core.model.outcome import ActRecord
+from orchestrator.core.model.outcome import ActionRecord
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.model.step_name import PhaseName, phase_of, step_name
 from orchestrator.core.runs.markers import number
-from orchestrator.core.text import at_utc
+from orchestrator.core.text import format_utc
 
 Event = Mapping[str, Any]
 
@@ -62,14 +62,14 @@ def moment(text: str) -> float:
     return datetime.fromisoformat(text).timestamp()
 
 
-def marker_events(host: str, times: str, records: Sequence[ActRecord], ahead_s: float = 0) -> Iterator[Event]:
+def marker_events(host: str, times: str, records: Sequence[ActionRecord], ahead_s: float = 0) -> Iterator[Event]:
     """The events that a host's markers tell. ``times`` has lines `SECONDS STEP/ATTEMPT/started` and `.../exit`;
     ``ahead_s`` is how much the laptop's clock is ahead of the host's."""
     codes = {(record.step, record.attempt): record.exit_code for record in records}
     for line in times.splitlines():
         if found := _TIME.fullmatch(line.strip()):
             seconds, step, attempt, marker = found.groups()
-            event = {"at_utc": at_utc(int(seconds) + ahead_s), "step": f"{step}/{host}", "attempt": attempt}
+            event = {"at_utc": format_utc(int(seconds) + ahead_s), "step": f"{step}/{host}", "attempt": attempt}
             if marker == "started":
                 yield {**event, "kind": "step-started"}
             else:

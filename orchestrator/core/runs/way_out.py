@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 
 from orchestrator.core.model.hooks import Hook, LocalHook
-from orchestrator.core.model.outcome import Answer, Verdict
+from orchestrator.core.model.outcome import Answer, ProbeVerdict
 from orchestrator.core.model.plan import Phase, Plan, Push
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.runs.late import without_options
@@ -13,7 +13,7 @@ from orchestrator.core.runs.markers import Records
 from orchestrator.core.runs.progress import Before, judge_past
 from orchestrator.core.runs.result import StepEnd
 from orchestrator.core.text import with_advice
-from orchestrator.errors import NextStep, OrchestratorError, ours
+from orchestrator.errors import NextStep, OrchestratorError, suggest_command
 
 _MEANINGS = {
     "abort": "`abort` gives the run up, and starts the masters on their old data",
@@ -29,12 +29,12 @@ def way_out(plan: Plan, phase: PhaseName, avoid: Collection[str] = ()) -> NextSt
     names = [each.name for each in plan.phases]
     if plan.kind == "restore" and not plan.undoes:
         if PhaseName.START not in names[: names.index(phase) + 1]:
-            return ours("abort", plan.run, *without_options(plan))
+            return suggest_command("abort", plan.run, *without_options(plan))
         if plan.had_quorum and not avoid:
-            return ours("rollback", plan.run, *without_options(plan))
+            return suggest_command("rollback", plan.run, *without_options(plan))
     if plan.kind == "restore" or (plan.kind in ("abort", "rollback") and PhaseName.START in names):
         return take_over(plan, phase, avoid)
-    return ours("abort" if plan.kind == "put-back" else "unlock", plan.run, *without_options(plan))
+    return suggest_command("abort" if plan.kind == "put-back" else "unlock", plan.run, *without_options(plan))
 
 
 def meaning_of(command: NextStep) -> str:
@@ -54,7 +54,7 @@ def take_over(plan: Plan, phase: PhaseName, avoid: Collection[str] = ()) -> Next
     options += [word for name in plan.overrides if not plan.is_undo for word in ("--override", name)]
     if plan.kind == "restore" or plan.inventory.left_out:  # the vendor's agent has had its turn, or needs a majority
         options += ["--strategy", "manual"]
-    return ours("restore", *options)
+    return suggest_command("restore", *options)
 
 
 def with_way_out(error: OrchestratorError, plan: Plan, phase: PhaseName) -> OrchestratorError:
@@ -75,7 +75,7 @@ def steps_are_stuck(plan: Plan, phase: Phase, failed: Sequence[StepEnd]) -> bool
     return _is_dead_end(plan, phase.name, hosts, is_wrong=is_wrong, is_repeat=any(end.is_repeat for end in failed))
 
 
-def barrier_is_stuck(plan: Plan, phase: Phase, verdict: Verdict, earlier: Records) -> bool:
+def barrier_is_stuck(plan: Plan, phase: Phase, verdict: ProbeVerdict, earlier: Records) -> bool:
     """Decide whether another `resume` is pointless after a barrier stayed shut. ``earlier``: markers before the
     attempt."""
     if verdict.answer is Answer.UNKNOWN:

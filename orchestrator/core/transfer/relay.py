@@ -13,9 +13,9 @@ from enum import StrEnum
 
 from pydantic import Field
 
-from orchestrator.core.text import whole_number
+from orchestrator.core.text import to_int
 from orchestrator.core.transfer.chains import LAPTOP, first_chains
-from orchestrator.etcd.frozen import Frozen
+from orchestrator.frozen import Frozen
 
 _PUBLIC_KEY = re.compile(r"ssh-ed25519 [A-Za-z0-9+/]{68}")
 UNSAID = "its answer does not mention its sshd"
@@ -105,7 +105,7 @@ def parse_transfer_facts(text: str) -> TransferFacts:
             case ["closed", *why]:
                 closed = " ".join(why)
             case ["sees", name, address, port, kind, key]:
-                sees[name, address, whole_number(port)] = f"{kind} {key}"
+                sees[name, address, to_int(port)] = f"{kind} {key}"
     return TransferFacts(frozenset(programs), login, keys, closed, sees)
 
 

@@ -17,7 +17,7 @@ WITHIN_S = 900.0
 
 
 @dataclass(frozen=True, slots=True)
-class Ended:
+class FinishedCommand:
     """The exit code and output of a finished command."""
 
     command: str
@@ -52,19 +52,21 @@ class Process:
     peak_anonymous_kib: int = field(default=0)
 
     @property
-    def said(self) -> str:
+    def progress_output(self) -> str:
         """The progress output (stderr) so far."""
         return (self.folder / "err").read_text(errors="replace")
 
-    def end(self) -> Ended:
+    def end(self) -> FinishedCommand:
         """Wait for the command to exit, sampling its memory use meanwhile."""
         self._watch(lambda: False, "end")
-        return Ended(self.command, self.popen.wait(), (self.folder / "out").read_text(errors="replace"), self.said)
+        return FinishedCommand(
+            self.command, self.popen.wait(), (self.folder / "out").read_text(errors="replace"), self.progress_output
+        )
 
     def until(self, words: str) -> None:
         """Wait until the command has printed the text. Fail if it exits first."""
-        self._watch(lambda: words in self.said, words)
-        assert words in self.said, f"the command never printed {words!r}:\n{self.end()}"
+        self._watch(lambda: words in self.progress_output, words)
+        assert words in self.progress_output, f"the command never printed {words!r}:\n{self.end()}"
 
     def kill(self) -> None:
         """Send SIGKILL, as when the laptop's battery dies."""
@@ -77,7 +79,9 @@ class Process:
             self._measure()
             if time.monotonic() > deadline:
                 self.kill()
-                raise AssertionError(f"orchestrator {self.command}: no {what!r} within {WITHIN_S:.0f} s:\n{self.said}")
+                raise AssertionError(
+                    f"orchestrator {self.command}: no {what!r} within {WITHIN_S:.0f} s:\n{self.progress_output}"
+                )
             time.sleep(0.05)
 
     def _measure(self) -> None:
@@ -100,7 +104,7 @@ class Laptop:
     program: tuple[str, ...] = (str(PROGRAM),)
     _commands: int = 0
 
-    def run(self, *arguments: str | Path) -> Ended:
+    def run(self, *arguments: str | Path) -> FinishedCommand:
         """Run a command to completion, without a terminal."""
         with self.start(*arguments) as process:
             return process.end()

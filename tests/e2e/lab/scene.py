@@ -12,7 +12,7 @@ from tests.e2e.lab import truth
 from tests.e2e.lab.commands import wait
 from tests.e2e.lab.hosts import DATA, MASTERS
 from tests.e2e.lab.lab import Lab
-from tests.e2e.lab.laptop import Ended, Laptop, Process
+from tests.e2e.lab.laptop import FinishedCommand, Laptop, Process
 from tests.e2e.lab.truth import Backup
 from tests.support.snapshots import PREFIX
 
@@ -70,7 +70,7 @@ class Scene:
         with self.start_until(words, *arguments) as process:
             process.kill()
 
-    def resume(self, *arguments: str | Path, laptop: Laptop | None = None) -> Ended:
+    def resume(self, *arguments: str | Path, laptop: Laptop | None = None) -> FinishedCommand:
         """Expire the first laptop's heartbeat, then resume from another laptop."""
         truth.expire_heartbeat(self.lab)
         return (laptop or self.other).run("resume", "--confirm", "lab", "-i", self.inventory, *arguments)
@@ -129,13 +129,13 @@ class Scene:
         self.lab.exec(host, ["sh", "-c", line])
 
 
-def assert_at_most_one_error(ended: Ended) -> None:
+def assert_at_most_one_error(ended: FinishedCommand) -> None:
     """Assert that a command that reports an error does so in exactly one `error:` line."""
     if "error: " in ended.err:
         assert ended.error, ended
 
 
-def proof_of(ended: Ended) -> dict[str, str]:
+def proof_of(ended: FinishedCommand) -> dict[str, str]:
     assert ended.code == 0, ended
     proof: dict[str, str] = json.loads(ended.out)["proof"]
     return proof

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from orchestrator.core.snapshots.backups import BackupFacts
+from orchestrator.core.backups.catalog import BackupMetadata
 from tests.e2e.lab import truth
 from tests.e2e.lab.commands import each
 from tests.e2e.lab.divergence import change_value, stopped
@@ -38,7 +38,7 @@ def test_second_backup_with_keep_one_deletes_the_first(fresh: Lab, laptop: Lapto
     assert result["removed"] == [encrypted.name.removesuffix(".db.zst.age")]
     saved = Path(result["path"])
     assert sorted(path.name for path in saved.parent.iterdir()) == [saved.name, saved.with_suffix(".json").name]
-    metadata = BackupFacts.model_validate_json(saved.with_suffix(".json").read_text())
+    metadata = BackupMetadata.model_validate_json(saved.with_suffix(".json").read_text())
     assert truth.hashes(fresh, metadata.snapshot.revision).pop().hash == metadata.snapshot.hash_kv
     assert metadata.member in {master.member for master in MASTERS}
     assert laptop.run("snapshot", "verify", saved).code == 0

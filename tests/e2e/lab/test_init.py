@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import shutil
 
-from orchestrator.adapters.inventory_file import load_inventory
+from orchestrator.adapters.config.inventory_file import load_inventory
 from tests.e2e.lab.hosts import MASTERS
 from tests.e2e.lab.lab import Lab
 from tests.e2e.lab.laptop import Laptop

@@ -8,7 +8,7 @@ from pathlib import Path
 from tests.e2e.lab import truth
 from tests.e2e.lab.hosts import MASTERS
 from tests.e2e.lab.lab import Lab
-from tests.e2e.lab.laptop import Ended, Laptop
+from tests.e2e.lab.laptop import FinishedCommand, Laptop
 from tests.e2e.lab.truth import Backup
 from tests.support.snapshots import key_of
 
@@ -68,7 +68,7 @@ def assert_status_shows_run(laptop: Laptop, lab: Lab, run: str) -> None:
     assert set(result["holders"]) == {master.name for master in MASTERS}
 
 
-def assert_restored(lab: Lab, backup: Backup, resumed: Ended) -> None:
+def assert_restored(lab: Lab, backup: Backup, resumed: FinishedCommand) -> None:
     assert resumed.code == 0, resumed
     result = json.loads(resumed.out)
     assert result["proof"]["hash_kv"] == str(backup.hash)

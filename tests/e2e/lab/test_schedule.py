@@ -12,8 +12,8 @@ from typing import Any
 
 import pytest
 
-from orchestrator.core.snapshots.backups import ScheduledFacts, read_facts
-from orchestrator.core.snapshots.schedules import calendar, parse_period
+from orchestrator.core.backups.catalog import ScheduledFacts, read_facts
+from orchestrator.core.backups.schedules import calendar, parse_period
 from tests.e2e.lab import truth
 from tests.e2e.lab.commands import run, wait
 from tests.e2e.lab.hosts import MASTERS

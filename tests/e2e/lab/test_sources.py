@@ -14,7 +14,7 @@ from tests.e2e.lab.laptop import Laptop
 from tests.e2e.lab.scene import Scene, proof_of
 from tests.e2e.lab.truth import STATE
 from tests.integration.ssh.swift import Swift
-from tests.support.watching import overheard
+from tests.support.watching import record_command_lines
 
 pytestmark = pytest.mark.paths
 
@@ -84,7 +84,7 @@ def test_backup_in_object_store_is_restored_by_another_laptop(scene: Scene, swif
     """
     for laptop in (scene.laptop, scene.other):
         laptop.variables.update(swift.environment)
-    with overheard() as lines:
+    with record_command_lines() as lines:
         back_up_and_restore(f"s3://backups/{tmp_path.name}", scene)
     assert cache_is_empty(scene.laptop)
     assert cache_is_empty(scene.other)

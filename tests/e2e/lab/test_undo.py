@@ -12,7 +12,7 @@ import pytest
 from tests.e2e.lab import truth
 from tests.e2e.lab.hosts import DATA, HOSTS, MASTERS
 from tests.e2e.lab.lab import Lab
-from tests.e2e.lab.laptop import Ended, Laptop
+from tests.e2e.lab.laptop import FinishedCommand, Laptop
 from tests.e2e.lab.truth import STATE, Backup
 from tests.support.snapshots import PREFIX
 
@@ -55,7 +55,7 @@ def files_left(lab: Lab) -> dict[str, set[str]]:
     return {master.name: set(lab.exec(master.name, ["sh", "-c", FIND_FILES_LEFT]).splitlines()) for master in MASTERS}
 
 
-def parse_result(ended: Ended) -> dict[str, Any]:
+def parse_result(ended: FinishedCommand) -> dict[str, Any]:
     assert ended.code == 0, ended
     result: dict[str, Any] = json.loads(ended.out)
     return result

@@ -17,7 +17,7 @@ from tests.e2e.lab import truth
 from tests.e2e.lab.commands import each, wait
 from tests.e2e.lab.hosts import DATA, MASTERS
 from tests.e2e.lab.lab import Lab
-from tests.e2e.lab.laptop import Ended, Laptop
+from tests.e2e.lab.laptop import FinishedCommand, Laptop
 from tests.e2e.lab.truth import STATE, Backup
 from tests.support.kubernetes_objects import volume_bytes
 from tests.support.snapshots import PREFIX
@@ -275,7 +275,7 @@ def assert_resume_needs_volumes_done(lab: Lab, laptop: Laptop, hook_inventory: P
     assert "its result is unknown" in refused.error
     assert "resume with --volumes-done once" in refused.error
     assert_down(lab)
-    done: Ended = laptop.run("resume", "--confirm", "lab", "-i", hook_inventory, "--volumes-done")
+    done: FinishedCommand = laptop.run("resume", "--confirm", "lab", "-i", hook_inventory, "--volumes-done")
     assert done.code == 0, done
     assert (tmp_path / "ended").exists(), "the abandoned hook finished on its own"
     assert len(hook_runs(tmp_path)) == 2, "once in each of the two runs"

@@ -4,8 +4,8 @@ import sys
 
 from tests.e2e.lab.commands import LabError
 from tests.e2e.real.build import NoBuildError
-from tests.e2e.real.cluster import Real
-from tests.e2e.real.hosts import REPOSITORY, say
+from tests.e2e.real.cluster import RealCluster
+from tests.e2e.real.hosts import REPOSITORY, log_progress
 
 _WELCOME = """
 Kubernetes {versions.kubernetes} with etcd {versions.etcd}, {layout}: {hosts}, see {inventory}.
@@ -17,9 +17,9 @@ Remove it:                 make real-down
 """
 
 
-def up(real: Real) -> None:
+def up(real: RealCluster) -> None:
     real.up()
-    say("up")
+    log_progress("up")
     folder, master = real.folder.relative_to(REPOSITORY), real.hosts.masters[0].name
     print(
         _WELCOME.format(
@@ -34,12 +34,12 @@ def up(real: Real) -> None:
 
 
 def main() -> int:
-    action = {"up": up, "down": Real.down}.get(sys.argv[1] if len(sys.argv) == 2 else "")
+    action = {"up": up, "down": RealCluster.down}.get(sys.argv[1] if len(sys.argv) == 2 else "")
     if action is None:
         print(__doc__, file=sys.stderr)
         return 64
     try:
-        action(Real.from_environment())
+        action(RealCluster.from_environment())
     except NoBuildError as error:
         print(f"error: {error}", file=sys.stderr)
         return 1

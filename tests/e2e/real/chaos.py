@@ -19,14 +19,14 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from tests.e2e.lab.commands import LabError
-from tests.e2e.lab.laptop import Ended, Laptop, Process
+from tests.e2e.lab.laptop import FinishedCommand, Laptop, Process
 from tests.e2e.real.build import Versions
-from tests.e2e.real.cluster import LAYOUTS, Real
+from tests.e2e.real.cluster import LAYOUTS, RealCluster
 from tests.e2e.real.faults import LAPTOP, Fault, Faults
-from tests.e2e.real.hosts import Machines, say
-from tests.e2e.real.onlookers import informers, unsettled
+from tests.e2e.real.hosts import Machines, log_progress
+from tests.e2e.real.observers import informers, unsettled
+from tests.e2e.real.scenario import ChaosScenario, generate_scenario
 from tests.e2e.real.scene import Scene
-from tests.e2e.real.story import ChaosScenario, generate_scenario
 
 TRIES = 10
 """The number of commands after which the operator gives up."""
@@ -65,7 +65,9 @@ class ChaosRun:
             if self.scenario.strategy == "manual":
                 assert unsettled(informer) == []
         assert {
-            host.name: diff for host in self.scene.real.hosts.servers if (diff := self.scene.differs(host.name))
+            host.name: diff
+            for host in self.scene.real.hosts.servers
+            if (diff := self.scene.differences_from_backup(host.name))
         } == {}
         return outcome
 
@@ -78,7 +80,7 @@ class ChaosRun:
                 faults.wait()
             ended = self._run_command(Laptop(self.folder / str(number), None), command, pending, faults)
             self.codes.append(f"{command[0]} {'killed' if ended is None else ended.code}")
-            say(f"chaos {self.scenario.number}: {self.codes[-1]}")
+            log_progress(f"chaos {self.scenario.number}: {self.codes[-1]}")
             if ended and ended.code == 0:
                 return next(name for name, words in _OUTCOMES.items() if re.search(words, ended.out + ended.err))
             if ended and ended.code == HELD:
@@ -87,7 +89,9 @@ class ChaosRun:
                 command = self._next_command(ended, number)
         raise AssertionError(f"no end after {TRIES} commands; the last one:\n{ended}")
 
-    def _run_command(self, laptop: Laptop, words: list[str], pending: deque[Fault], faults: Faults) -> Ended | None:
+    def _run_command(
+        self, laptop: Laptop, words: list[str], pending: deque[Fault], faults: Faults
+    ) -> FinishedCommand | None:
         """Run one command while injecting faults. Return None if a fault killed the laptop."""
         with laptop.start(*words) as process:
             while pending and _wait_for_fault_time(process, pending[0]):
@@ -100,7 +104,7 @@ class ChaosRun:
                 faults.begin(fault)
             return process.end()
 
-    def _next_command(self, ended: Ended | None, number: int) -> list[str]:
+    def _next_command(self, ended: FinishedCommand | None, number: int) -> list[str]:
         """Return the operator's next command: first the scenario's recovery command, then the product's `next:`."""
         inventory = ["-i", str(self.scene.real.inventory)]
         suggested = re.search(r"^next: orchestrator (.*)$", ended.err, re.MULTILINE) if ended else None
@@ -111,7 +115,7 @@ class ChaosRun:
 
 def _wait_for_fault_time(process: Process, fault: Fault) -> bool:
     """Wait until the fault is due. Return False if the command exits first."""
-    while process.popen.poll() is None and f" {fault.phase}: " not in process.said:
+    while process.popen.poll() is None and f" {fault.phase}: " not in process.progress_output:
         time.sleep(0.05)
     moment = time.monotonic() + fault.after_s
     while process.popen.poll() is None and time.monotonic() < moment:
@@ -122,7 +126,7 @@ def _wait_for_fault_time(process: Process, fault: Fault) -> bool:
 def run_scenario(scenario: ChaosScenario, scene: Scene, seed: int) -> bool:
     """Run a scenario, print its result line, and return whether it passed."""
     folder = scene.real.folder / "runs" / f"{time.strftime('%Y%m%d-%H%M%S')}-chaos-{seed}-{scenario.number}"
-    say(f"chaos {scenario.number} on {scenario.layout.name}: {'; '.join(map(str, scenario.faults))}")
+    log_progress(f"chaos {scenario.number} on {scenario.layout.name}: {'; '.join(map(str, scenario.faults))}")
     started_s = time.monotonic()
     chaos_run = ChaosRun(scene, scenario, folder)
     try:
@@ -148,7 +152,7 @@ def main() -> int:
             for scenario in sorted(scenarios, key=lambda drawn: drawn.layout.name):  # a new cluster takes minutes
                 if scene is None or scene.real.layout != scenario.layout:
                     machines = Machines.from_environment(scenario.layout.hosts)
-                    scene = Scene(Real(machines, Versions.from_environment(), scenario.layout))
+                    scene = Scene(RealCluster(machines, Versions.from_environment(), scenario.layout))
                 run_dir = Path(folder, str(scenario.number))
                 (run_dir / "backup").mkdir(parents=True)
                 scene.prepare(Laptop(run_dir / "laptop", None), run_dir / "backup")

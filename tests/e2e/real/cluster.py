@@ -19,7 +19,7 @@ from tests.e2e.lab.commands import LabError, run, wait
 from tests.e2e.lab.hosts import Host
 from tests.e2e.real import hybrid, kubeadm, kublr
 from tests.e2e.real.build import Versions, build, programs
-from tests.e2e.real.hosts import ENDPOINT, TIMEOUT_S, Hosts, Machines, say
+from tests.e2e.real.hosts import ENDPOINT, TIMEOUT_S, Hosts, Machines, log_progress
 from tests.e2e.real.images import build_host_image, pod_images
 from tests.e2e.real.layout import Layout
 
@@ -29,7 +29,7 @@ _TOOLS = ("kubectl", "kubeadm", "etcdctl", "etcdutl", "informer")
 
 
 @dataclass(frozen=True, slots=True)
-class Real:
+class RealCluster:
     """One real cluster."""
 
     machines: Machines = field(default_factory=Machines)
@@ -37,7 +37,7 @@ class Real:
     layout: Layout = kubeadm.LAYOUT
 
     @classmethod
-    def from_environment(cls) -> Real:
+    def from_environment(cls) -> RealCluster:
         """Return the cluster selected by LAYOUT, KUBERNETES, ETCD, REAL and REAL_SUBNET."""
         name = os.environ.get("LAYOUT") or kubeadm.LAYOUT.name
         if name not in LAYOUTS:
@@ -47,7 +47,7 @@ class Real:
 
     @property
     def folder(self) -> Path:
-        return self.machines.folder
+        return self.machines.directory
 
     @property
     def inventory(self) -> Path:
@@ -72,12 +72,12 @@ class Real:
         build_host_image()
         images = pod_images(self.versions, built)
         self.down()
-        say(f"starting {len(self.hosts.all)} hosts")
+        log_progress(f"starting {len(self.hosts.all)} hosts")
         self.machines.up(lambda host: self._host_binaries(host, built))
         self.layout.bring_up(self.machines, self.versions, images)
         self._fetch_credentials()
         self._write_inventory()
-        say("waiting for every API server and every node")
+        log_progress("waiting for every API server and every node")
         self.wait_healthy()
         (self.folder / "recipe").write_text(self._sources_hash())
 
@@ -226,7 +226,7 @@ class Real:
             try:
                 return holds()
             except LabError as error:
-                say(f"no answer yet: {str(error).splitlines()[-1]}")
+                log_progress(f"no answer yet: {str(error).splitlines()[-1]}")
                 return False
 
         wait(holds_without_error, what, within_s)

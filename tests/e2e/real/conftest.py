@@ -9,15 +9,15 @@ import pytest
 
 from tests.e2e.lab.commands import LabError
 from tests.e2e.lab.laptop import Laptop
-from tests.e2e.real.cluster import Real
+from tests.e2e.real.cluster import RealCluster
 from tests.e2e.real.scene import Scene
 
 
 @pytest.fixture(scope="session")
-def real() -> Iterator[Real]:
+def real() -> Iterator[RealCluster]:
     """The cluster selected by LAYOUT, KUBERNETES, ETCD, REAL and REAL_SUBNET. If it was already up, it stays up."""
     try:
-        real = Real.from_environment()
+        real = RealCluster.from_environment()
         was_up = real.is_up()
         real.up()
     except LabError as error:
@@ -28,12 +28,12 @@ def real() -> Iterator[Real]:
 
 
 @pytest.fixture
-def laptop(real: Real, tmp_path: Path) -> Laptop:
+def laptop(real: RealCluster, tmp_path: Path) -> Laptop:
     return Laptop(tmp_path / "laptop", None)
 
 
 @pytest.fixture(scope="session")
-def shared_scene(real: Real) -> Scene:
+def shared_scene(real: RealCluster) -> Scene:
     """The scene that all tests share, so that its backup is taken only once."""
     return Scene(real)
 

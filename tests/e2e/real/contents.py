@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from hashlib import sha256
 from typing import Any
 
-from tests.e2e.real.cluster import Real
+from tests.e2e.real.cluster import RealCluster
 
 Contents = Mapping[str, str]
 """Each object's UID and content hash, keyed by `Kind/namespace/name`."""
@@ -23,7 +23,7 @@ _UID_ONLY = {"Node", "Lease", "Endpoints", "EndpointSlice"}
 """Components rewrite these kinds constantly, so only their UIDs are compared."""
 
 
-def contents(real: Real, host: str = "") -> Contents:
+def contents(real: RealCluster, host: str = "") -> Contents:
     """Return every object that one API server lists, except recreated objects and ballast."""
     kinds = set(real.kubectl("api-resources", "--verbs=list", "--output=name", host=host).split())
     chosen = ",".join(sorted(kinds - _NOT_STORED - _VOLATILE))

@@ -6,8 +6,8 @@ import threading
 from dataclasses import dataclass, field
 
 from tests.e2e.lab.commands import run
-from tests.e2e.real.cluster import Real
-from tests.e2e.real.hosts import say
+from tests.e2e.real.cluster import RealCluster
+from tests.e2e.real.hosts import log_progress
 
 STATE = "/var/lib/orchestrator"
 LAPTOP, REBOOT, FREEZE, CUT, FULL = "kill of the laptop", "reboot", "freeze", "cut network", "full disk"
@@ -41,7 +41,7 @@ class Fault:
 class Faults:
     """Injects faults, and ends the lasting ones on a timer."""
 
-    real: Real
+    real: RealCluster
     _lasting: list[threading.Timer] = field(default_factory=list)
 
     def prepare(self, faults: tuple[Fault, ...]) -> None:
@@ -51,7 +51,7 @@ class Faults:
                 self._shell(fault.host, f"mkdir -p {STATE} && mount -t tmpfs -o size=100m,mode=700 tmpfs {STATE}")
 
     def begin(self, fault: Fault) -> None:
-        say(f"fault: {fault}")
+        log_progress(f"fault: {fault}")
         if fault.kind == REBOOT:
             self.real.machines.kill(fault.host)
         elif fault.kind == FREEZE:
@@ -79,7 +79,7 @@ class Faults:
                 self._shell(fault.host, f"umount -l {STATE}")
 
     def _end(self, fault: Fault) -> None:
-        say(f"end of fault: {fault}")
+        log_progress(f"end of fault: {fault}")
         if fault.kind in (REBOOT, FREEZE):
             self.real.machines.wake(fault.host)
         elif fault.kind == CUT:

@@ -35,7 +35,7 @@ _VOLUMES = ("/var/lib/containerd", "/var/lib/docker", "/var/lib/kubelet", "/var/
 _started_s = time.monotonic()
 
 
-def say(text: str) -> None:
+def log_progress(text: str) -> None:
     """Print a progress line with the elapsed seconds."""
     print(f"real: {time.monotonic() - _started_s:4.0f} s  {text}", file=sys.stderr, flush=True)
 
@@ -101,7 +101,7 @@ class Machines:
         return cls(os.environ.get("REAL", _NAME), os.environ.get("REAL_SUBNET", "172.30.87"), hosts)
 
     @property
-    def folder(self) -> Path:
+    def directory(self) -> Path:
         """The directory for keys, certificates, the inventory and run logs. Only its owner can read it."""
         base = REPOSITORY / ".real"
         return base if self.name == _NAME else base / self.name
@@ -118,9 +118,9 @@ class Machines:
     def up(self, programs: Callable[[Host], Mapping[str, Path]]) -> None:
         """Start every host with its keys and binaries. ``programs`` maps paths on a host to local binaries."""
         _raise_inotify()
-        self.folder.mkdir(mode=0o700, parents=True, exist_ok=True)
+        self.directory.mkdir(mode=0o700, parents=True, exist_ok=True)
         keys = Keys(host_keys={host.name: asyncssh.generate_private_key("ssh-ed25519") for host in self.hosts.all})
-        keys.write(self.folder, self.addresses)
+        keys.write(self.directory, self.addresses)
         self._set_cpu_weight()
         bridge = f"com.docker.network.bridge.name=br-{self.name}"
         run(["docker", "network", "create", "--subnet", f"{self.subnet}.0/24", "--opt", bridge, self.name])
@@ -138,8 +138,8 @@ class Machines:
         _restore_inotify()
         for group in _CGROUPS.glob(f"*/{self.cgroup}"):
             group.rmdir()
-        shutil.rmtree(self.folder / "bin", ignore_errors=True)
-        for path in self.folder.glob("*"):
+        shutil.rmtree(self.directory / "bin", ignore_errors=True)
+        for path in self.directory.glob("*"):
             if path.is_file():
                 path.unlink()
 

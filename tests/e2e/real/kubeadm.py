@@ -11,7 +11,7 @@ import yaml
 from tests.e2e.lab.commands import each, wait
 from tests.e2e.lab.hosts import Host
 from tests.e2e.real.build import Versions
-from tests.e2e.real.hosts import ENDPOINT, TIMEOUT_S, Machines, say
+from tests.e2e.real.hosts import ENDPOINT, TIMEOUT_S, Machines, log_progress
 from tests.e2e.real.layout import Layout
 
 ADMIN = "/etc/kubernetes/admin.conf"
@@ -33,17 +33,17 @@ def bring_up(machines: Machines, versions: Versions, images: Path) -> None:
 def join_nodes(machines: Machines, versions: Versions, images: Path, etcd: dict[str, Any]) -> None:
     """Join all hosts with a kubelet into a cluster. ``etcd`` is the etcd section of the ClusterConfiguration."""
     hosts = machines.hosts
-    say("importing the pods' images on every host")
+    log_progress("importing the pods' images on every host")
     each(hosts.nodes, lambda host: import_images(machines, host, images))
     join = _Join(machines, versions, etcd)
     first, *others = hosts.servers
-    say(f"kubeadm init on {first.name}")
+    log_progress(f"kubeadm init on {first.name}")
     join.run(first, "init", "--upload-certs", "--skip-phases=addon")
     # Join sequentially, because etcd accepts only one learner at a time.
     for host in others:
-        say(f"kubeadm join on {host.name}")
+        log_progress(f"kubeadm join on {host.name}")
         join.run(host, "join")
-    say("kubeadm join on the workers")
+    log_progress("kubeadm join on the workers")
     each(hosts.workers, lambda host: join.run(host, "join"))
     each(others, lambda host: _use_own_api(machines, host))
 

@@ -13,11 +13,11 @@ from typing import Any
 import yaml
 
 from tests.e2e.lab.commands import LabError, each
-from tests.e2e.lab.laptop import Ended, Laptop
-from tests.e2e.real.cluster import Real
+from tests.e2e.lab.laptop import FinishedCommand, Laptop
+from tests.e2e.real.cluster import RealCluster
 from tests.e2e.real.contents import Contents, changes, contents
-from tests.e2e.real.hosts import say
-from tests.e2e.real.onlookers import outlived
+from tests.e2e.real.hosts import log_progress
+from tests.e2e.real.observers import outlived
 
 NAMESPACE = "round"
 PREFIX = f"/registry/configmaps/{NAMESPACE}/"
@@ -69,7 +69,7 @@ class Scene:
         objects: All objects of the cluster at backup time.
     """
 
-    real: Real
+    real: RealCluster
     backup: Path = Path()
     known: dict[str, str] = field(default_factory=dict)
     later: dict[str, str] = field(default_factory=dict)
@@ -82,7 +82,7 @@ class Scene:
         Reuse the state that the previous test left, but rebuild the cluster if that test left it broken.
         """
         if not self.real.is_up() or any(self._is_in_use(host.name) for host in self.real.hosts.control):
-            say("the cluster is not up, or was left broken: making a new one")
+            log_progress("the cluster is not up, or was left broken: making a new one")
             self.real.down()
             self.real.up()
             self.known.clear()
@@ -90,7 +90,7 @@ class Scene:
             self.begin()
             self.back_up(laptop, folder)
         if self.texts() != self.later:
-            self.move_on()
+            self.change_after_backup()
 
     def _is_in_use(self, host: str) -> bool:
         """Return whether a run still claims or holds the host."""
@@ -115,7 +115,7 @@ class Scene:
         assert ended.code == 0, ended
         (self.backup,) = folder.glob("*.db")
 
-    def move_on(self) -> None:
+    def change_after_backup(self) -> None:
         """Delete ten ConfigMaps, change ten and create three. Replace the Deployment with another one."""
         names = [f"known-{number}" for number in range(10)]
         self.real.kubectl("delete", "configmap", "--namespace", NAMESPACE, *names)
@@ -139,7 +139,7 @@ class Scene:
             process.kill()
         self.expire_heartbeat()
 
-    def crash_and_resume(self, phase: str, homes: Path, *arguments: str | Path) -> Ended:
+    def crash_and_resume(self, phase: str, homes: Path, *arguments: str | Path) -> FinishedCommand:
         """Kill a command in the given phase, then resume from another laptop that has only the inventory."""
         self.crash_at(phase, Laptop(homes / f"dies-in-{phase}", None), *arguments)
         other = Laptop(homes / f"goes-on-from-{phase}", None)
@@ -203,7 +203,7 @@ class Scene:
         self.real.wait_healthy()
         assert outlived(self.real) == []
 
-    def differs(self, host: str) -> list[str]:
+    def differences_from_backup(self, host: str) -> list[str]:
         """Wait for the host's API server to show the backup's objects, and return the differences left on timeout."""
         mismatches = ["never compared"]
 

@@ -6,7 +6,7 @@ import json
 from base64 import b64encode
 from pathlib import Path
 
-from orchestrator.core.hosts.facts import parse_facts
+from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.proof.api_answers import read_api, single_object
 from tests.e2e.real.build import Versions, build_kubernetes
 from tests.e2e.real.loopback import ControlPlane

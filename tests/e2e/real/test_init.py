@@ -5,12 +5,12 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
-from orchestrator.adapters.inventory_file import load_inventory
+from orchestrator.adapters.config.inventory_file import load_inventory
 from tests.e2e.lab.laptop import Laptop
-from tests.e2e.real.cluster import Real
+from tests.e2e.real.cluster import RealCluster
 
 
-def test_init_discovers_hosts_from_kubeconfig(real: Real, tmp_path: Path) -> None:
+def test_init_discovers_hosts_from_kubeconfig(real: RealCluster, tmp_path: Path) -> None:
     with_kubectl = {"PATH": f"{real.folder}/bin:{os.environ['PATH']}"}
     laptop, file = Laptop(tmp_path, None, with_kubectl), tmp_path / "cluster.yml"
     ended = laptop.run("init", "--from", real.folder / "admin.conf", "-o", file)

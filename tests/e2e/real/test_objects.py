@@ -7,16 +7,16 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
-from orchestrator.adapters.at_rest import NO_KEYS
+from orchestrator.adapters.config.yaml import write_yaml
+from orchestrator.adapters.objects.at_rest import NO_KEYS
 from orchestrator.adapters.screen.reporters import QuietReporter
-from orchestrator.adapters.yaml import write_yaml
-from orchestrator.app.objects import find, open_store, read
-from orchestrator.etcd.store import Query
+from orchestrator.app.objects.reading import find, open_store, read
+from orchestrator.kubernetes.store import Query
 from tests.e2e.lab.laptop import Laptop
 from tests.e2e.real.build import Versions, build_kubernetes
 from tests.e2e.real.loopback import MANIFESTS, ControlPlane
 from tests.e2e.real.scene import Scene
-from tests.support.kubernetes_objects import MISREAD
+from tests.support.kubernetes_objects import AMBIGUOUS_YAML
 
 MIN_KINDS = 20
 BETA = ("resource.k8s.io/v1beta1", "resource.k8s.io/v1beta2", "storage.k8s.io/v1beta1", "networking.k8s.io/v1beta1")
@@ -25,7 +25,10 @@ TRICKY_WIDGET = {
     "apiVersion": "example.com/v1",
     "kind": "Widget",
     "metadata": {"name": "odd", "namespace": "shop"},
-    "spec": {"texts": {text: text for text in (*MISREAD, "<<", " a\n\n", "a\n---\nb")}, "others": [1, 1.5, True]},
+    "spec": {
+        "texts": {text: text for text in (*AMBIGUOUS_YAML, "<<", " a\n\n", "a\n---\nb")},
+        "others": [1, 1.5, True],
+    },
 }
 
 

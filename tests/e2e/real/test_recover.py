@@ -19,8 +19,8 @@ from typing import Any
 import pytest
 
 from orchestrator.core.objects.differences import differences
-from orchestrator.etcd.objects import CBOR
-from tests.e2e.lab.laptop import Ended, Laptop
+from orchestrator.kubernetes.fields import CBOR
+from tests.e2e.lab.laptop import FinishedCommand, Laptop
 from tests.e2e.real.build import Versions, build_kubernetes
 from tests.e2e.real.loopback import MANIFESTS, NAME, ControlPlane
 from tests.integration.ssh.sshd import Sshd, login_name
@@ -96,12 +96,14 @@ def plane(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ControlPlane]:
         yield plane
 
 
-def recover(plane: ControlPlane, *words: str, snapshot: str = "snapshot.db", kubeconfig: Path | None = None) -> Ended:
+def recover(
+    plane: ControlPlane, *words: str, snapshot: str = "snapshot.db", kubeconfig: Path | None = None
+) -> FinishedCommand:
     options = ("--kubeconfig", str(kubeconfig or plane.kubeconfig), "--snapshot", str(plane.folder / snapshot))
     return orchestrator(plane, "recover", *options, f"--encryption-config={plane.folder}/encryption.yml", *words)
 
 
-def orchestrator(plane: ControlPlane, *words: str | Path) -> Ended:
+def orchestrator(plane: ControlPlane, *words: str | Path) -> FinishedCommand:
     """Run the product with kubectl on its PATH. Assert that its output and files contain no key or password."""
     path = {"PATH": f"{plane.programs['kubectl'].parent}:{os.environ['PATH']}"}
     home = Path(tempfile.mkdtemp(dir=plane.folder))

@@ -9,13 +9,13 @@ from pathlib import Path
 
 import pytest
 
-from orchestrator.core.snapshots.api_rehearsal import PAGE
+from orchestrator.core.rehearsal.api import PAGE
 from tests.e2e.lab.laptop import Laptop
 from tests.e2e.real.build import Versions, build_kubernetes
-from tests.e2e.real.cluster import Real
+from tests.e2e.real.cluster import RealCluster
 from tests.e2e.real.loopback import MANIFESTS, ControlPlane
 from tests.support import snapshots
-from tests.support.laptop_home import environment, left
+from tests.support.laptop_home import environment, leftover_files
 from tests.support.watching import is_running, paths_below, started, wait_until
 
 PROGRAMS = build_kubernetes(Versions())
@@ -72,7 +72,7 @@ def argv(folder: Path, *words: str) -> list[str]:
 def rehearse(folder: Path, home: Path, *words: str) -> subprocess.CompletedProcess[str]:
     ended = subprocess.run(argv(folder, *words), env=environment(home), capture_output=True, text=True, check=False)
     assert SECRET not in ended.stdout + ended.stderr
-    assert left(home) == []
+    assert leftover_files(home) == []
     return ended
 
 
@@ -101,7 +101,7 @@ def test_nothing_is_left_if_the_command_is_killed(folder: Path, tmp_path: Path) 
     wait_until(lambda: not is_running(folder / "encryption.yml") and not is_running(home))
 
 
-def test_host_lists_every_object_with_its_own_api_server(folder: Path, real: Real, laptop: Laptop) -> None:
+def test_host_lists_every_object_with_its_own_api_server(folder: Path, real: RealCluster, laptop: Laptop) -> None:
     host, keys = real.hosts.servers[-1].name, "/root/encryption.yml"
     real.machines.write(host, keys, CONFIGURATION % SECRET)
     live_pids = real.machines.exec(host, ["pgrep", "-x", "kube-apiserver"])
@@ -119,7 +119,7 @@ def test_host_lists_every_object_with_its_own_api_server(folder: Path, real: Rea
     ]
 
 
-def test_binary_merely_named_kube_apiserver_is_not_run(folder: Path, real: Real, laptop: Laptop) -> None:
+def test_binary_merely_named_kube_apiserver_is_not_run(folder: Path, real: RealCluster, laptop: Laptop) -> None:
     host = real.hosts.workers[0].name
     start = "cp /bin/sleep /root/kube-apiserver && systemd-run --unit=impostor /root/kube-apiserver 600"
     real.machines.shell(host, start)

@@ -10,9 +10,9 @@ from dataclasses import dataclass
 
 import pytest
 
-from tests.e2e.lab.laptop import Ended, Laptop
-from tests.e2e.real.cluster import Real
-from tests.e2e.real.onlookers import informers, probe, unsettled
+from tests.e2e.lab.laptop import FinishedCommand, Laptop
+from tests.e2e.real.cluster import RealCluster
+from tests.e2e.real.observers import informers, probe, unsettled
 from tests.e2e.real.outage import Summary
 from tests.e2e.real.scene import Scene
 
@@ -28,9 +28,9 @@ class RoundTrip:
     informers: one kept running, and one was paused for the whole restore.
     """
 
-    real: Real
+    real: RealCluster
     scene: Scene
-    restored: Ended
+    restored: FinishedCommand
     start_s: float
     summary: Summary
     unsettled: dict[str, list[str]]
@@ -41,7 +41,7 @@ class RoundTrip:
 
 
 @pytest.fixture(scope="module")
-def round_trip(real: Real, shared_scene: Scene, tmp_path_factory: pytest.TempPathFactory) -> Iterator[RoundTrip]:
+def round_trip(real: RealCluster, shared_scene: Scene, tmp_path_factory: pytest.TempPathFactory) -> Iterator[RoundTrip]:
     laptop = Laptop(tmp_path_factory.mktemp("laptop"), None)
     shared_scene.prepare(laptop, tmp_path_factory.mktemp("backup"))
     with informers(real, *(host.name for host in real.hosts.servers[-2:])) as (running, paused):
@@ -67,7 +67,9 @@ def test_restore_recovers_backup_contents(round_trip: RoundTrip) -> None:
 
 
 def test_every_api_server_shows_exactly_the_backup_objects(round_trip: RoundTrip) -> None:
-    mismatches = {host.name: round_trip.scene.differs(host.name) for host in round_trip.real.hosts.servers}
+    mismatches = {
+        host.name: round_trip.scene.differences_from_backup(host.name) for host in round_trip.real.hosts.servers
+    }
     assert not any(mismatches.values()), mismatches
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from orchestrator.adapters.screen.reporters import QuietReporter
-from orchestrator.app.objects import open_store
+from orchestrator.app.objects.reading import open_store
 from tests.support.snapshots import make_snapshot
 
 
@@ -13,7 +13,7 @@ class ProgressRecorder(QuietReporter):
     def __init__(self) -> None:
         self.fractions: list[float] = []
 
-    def moved(self, host: str, done_bytes: int, total_bytes: int) -> None:
+    def transfer_progress(self, host: str, done_bytes: int, total_bytes: int) -> None:
         self.fractions.append(done_bytes / total_bytes)
 
 

@@ -13,7 +13,7 @@ from typing import Any
 
 import pytest
 
-from orchestrator.app.running import CompletedRun
+from orchestrator.app.runs.execute import CompletedRun
 from orchestrator.cli.exit import print_ended
 from orchestrator.core.runs.result import Result
 from orchestrator.errors import HaltedError
@@ -54,7 +54,7 @@ def test_a_reader_that_leaves_changes_nothing(arguments: tuple[str, ...]) -> Non
 def test_a_result_is_not_lost_with_its_reader() -> None:
     """Tables are printed by another library, which ends the program when its reader has left."""
     text = (
-        "import sys; from orchestrator.adapters.screen.console import make_console\n"
+        "import sys; from orchestrator.adapters.screen.reporters import make_console\n"
         "from orchestrator.cli.streams import secure_streams; secure_streams()\n"
         "console = make_console(sys.stdout); console.print('one'); sys.stdout.flush(); console.print('two')\n"
         "sys.stdout.flush(); sys.exit(10)"

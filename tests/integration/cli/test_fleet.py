@@ -16,8 +16,8 @@ import pytest
 from tests.integration.cli.fleet_command import argv
 from tests.support import snapshots
 from tests.support.fleets import backup_of, make_fleet
-from tests.support.json_schemas import fits
-from tests.support.laptop_home import environment, left
+from tests.support.json_schemas import assert_matches_schema
+from tests.support.laptop_home import environment, leftover_files
 from tests.support.watching import paths_below, started, wait_until
 
 
@@ -50,7 +50,7 @@ def test_whatever_is_wrong_with_a_cluster_is_its_line(snapshot: Path, tmp_path: 
     ended = subprocess.run(words, env=environment(home), capture_output=True, text=True, check=False)
     assert ended.stdout, ended.stderr
     found = json.loads(ended.stdout)
-    fits("fleet", found)
+    assert_matches_schema("fleet", found)
     assert {it["cluster"]: (it["verdict"], it["exit_code"]) for it in found["clusters"]} == {
         "good": ("good", 0),
         "damaged": ("bad", 3),
@@ -59,7 +59,7 @@ def test_whatever_is_wrong_with_a_cluster_is_its_line(snapshot: Path, tmp_path: 
     }
     assert ended.returncode == 64
     assert "(3 of 4 clusters)" in ended.stderr
-    assert left(home) == []
+    assert leftover_files(home) == []
     suite = Xml.parse(junit).getroot()
     assert (suite.get("tests"), suite.get("failures"), suite.get("errors")) == ("4", "1", "2")
 
@@ -105,7 +105,7 @@ def test_hung_cluster_ends_at_its_limit(snapshot: Path, tmp_path: Path) -> None:
     ended = subprocess.run(words, env=environment(home), capture_output=True, text=True, check=False)
     assert ended.returncode == 4
     assert "no answer within 3s" in ended.stdout
-    assert left(home) == []
+    assert leftover_files(home) == []
 
 
 def test_backups_are_rehearsed_with_etcd(snapshot: Path, tmp_path: Path) -> None:
@@ -118,7 +118,7 @@ def test_backups_are_rehearsed_with_etcd(snapshot: Path, tmp_path: Path) -> None
         ["b", "good"],
         ["2", "clusters:"],
     ]
-    assert left(home) == []
+    assert leftover_files(home) == []
 
 
 def test_ctrl_c_leaves_nothing(snapshot: Path, tmp_path: Path) -> None:
@@ -130,7 +130,7 @@ def test_ctrl_c_leaves_nothing(snapshot: Path, tmp_path: Path) -> None:
         _, told = process.communicate()
     assert process.returncode == 128 + signal.SIGINT
     assert "error: interrupted" in told
-    assert left(home) == []
+    assert leftover_files(home) == []
 
 
 def test_hosts_that_do_not_answer_are_told(snapshot: Path, tmp_path: Path) -> None:

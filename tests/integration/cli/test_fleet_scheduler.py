@@ -15,7 +15,7 @@ from tests.integration.cli.fleet_command import argv
 from tests.support import snapshots
 from tests.support.dask_workers import Scheduler, dask_workers
 from tests.support.fleets import make_fleet
-from tests.support.laptop_home import environment, left
+from tests.support.laptop_home import environment, leftover_files
 from tests.support.watching import started, wait_until
 
 CLUSTERS = 60
@@ -65,7 +65,7 @@ def test_a_lost_worker_costs_no_cluster(
         found, told = process.communicate()
     assert process.returncode == 0, told
     assert [it["verdict"] for it in json.loads(found)["clusters"]] == ["good"] * CLUSTERS
-    wait_until(lambda: left(tmp_path / "home") == [])
+    wait_until(lambda: leftover_files(tmp_path / "home") == [])
 
 
 def test_zone_chooses_the_worker(fleet: Path, tmp_path: Path) -> None:

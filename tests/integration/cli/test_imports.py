@@ -58,9 +58,14 @@ def test_check_loads_neither_plans_nor_templates(tmp_path: Path) -> None:
     inventory = tmp_path / "cluster.yml"
     inventory.write_text(_INVENTORY.format(port=free_ports(1)[0]))
     modules = modules_of("check", "-i", str(inventory))
-    assert {"asyncssh", "orchestrator.app.checking", "orchestrator.core.checks"} <= modules
+    assert {"asyncssh", "orchestrator.app.session.checking", "orchestrator.core.checks"} <= modules
     assert "jinja2" not in modules
-    unneeded = ("orchestrator.core.plans", "orchestrator.core.cost", "orchestrator.core.proof", "orchestrator.app.cost")
+    unneeded = (
+        "orchestrator.core.plans",
+        "orchestrator.core.cost",
+        "orchestrator.core.proof",
+        "orchestrator.app.restore.cost",
+    )
     assert not [name for name in modules if name.startswith((*unneeded, "orchestrator.core.model.plan"))]
     assert sum(name.startswith("orchestrator.") for name in modules) <= 170
 
@@ -70,5 +75,5 @@ def test_fleet_verifies_backups_in_a_folder_without_ssh(tmp_path: Path) -> None:
     (tmp_path / "cluster.yml").write_text(_INVENTORY.format(port=1))
     (tmp_path / "fleet.yml").write_text("{format: 1, clusters: [{inventories: [cluster.yml], backups: backups}]}")
     modules = modules_of("fleet", "verify", str(tmp_path / "fleet.yml"))
-    assert "orchestrator.app.rehearsal" in modules  # the processes are copies: everything is loaded before
+    assert "orchestrator.app.rehearsal.local" in modules  # the processes are copies: everything is loaded before
     assert not modules & {"asyncssh", "distributed", "jinja2", "orchestrator.core.model.plan"}

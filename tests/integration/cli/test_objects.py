@@ -15,12 +15,12 @@ import pytest
 import yaml
 
 from orchestrator.adapters.stores.packed import pack, packing_of
-from orchestrator.core.hosts.api_calls import Answer, Request
+from orchestrator.core.hosts.api_calls import ApiRequest, ApiResponse
 from tests.integration.cli.command import Ended, document, orchestrator
 from tests.support import snapshots
 from tests.support.age_keys import make_age_key
 from tests.support.kubernetes_objects import newer_bytes, object_bytes
-from tests.support.laptop_home import environment, left
+from tests.support.laptop_home import environment, leftover_files
 from tests.support.watching import started, wait_until
 
 _WITH_EMPTY_CLUSTER = f"""
@@ -46,8 +46,8 @@ class EmptyCluster:
     def __exit__(self, *_: object) -> None:
         pass
 
-    async def ask(self, requests: Sequence[Request]) -> tuple[Answer, ...]:
-        return tuple(Answer(404 if it.method == "GET" else 201) for it in requests)
+    async def send_requests(self, requests: Sequence[ApiRequest]) -> tuple[ApiResponse, ...]:
+        return tuple(ApiResponse(404 if it.method == "GET" else 201) for it in requests)
 
 
 def recover(path: Path, *words: str) -> Ended:
@@ -146,7 +146,7 @@ def test_no_signal_leaves_a_decrypted_snapshot(path: Path, tmp_path: Path, numbe
         process.send_signal(number)
         assert process.wait() == (-number if number == signal.SIGKILL else 128 + number)
     wait_until(lambda: not any(home.glob("orchestrator-*")) and not any(home.glob("orchestrator/spool-*")))
-    assert left(home) == []
+    assert leftover_files(home) == []
 
 
 def test_readable_part_of_a_damaged_file_is_listed(tmp_path):

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from tests.support import snapshots
-from tests.support.laptop_home import environment, left
+from tests.support.laptop_home import environment, leftover_files
 from tests.support.watching import is_running, paths_below, started, wait_until
 
 
@@ -33,7 +33,7 @@ def test_a_good_snapshot_is_served_as_it_was_saved(path: Path, tmp_path: Path) -
     found = json.loads(done.stdout)
     assert found["is_good"]
     assert {"revision": found["revision"], "hash_kv": found["hash_kv"]} == found["expected"]
-    assert left(home) == []
+    assert leftover_files(home) == []
 
 
 def test_report_has_the_verdict_and_an_estimate_of_the_outage(path: Path, tmp_path: Path) -> None:
@@ -67,7 +67,7 @@ def test_a_tool_that_refuses_the_file_is_quoted(path: Path, tmp_path: Path) -> N
     done = subprocess.run(words, env=environment(home), capture_output=True, text=True, check=False)
     assert done.returncode == 1
     assert "error: etcd does not take the snapshot: Error: no such thing" in done.stderr
-    assert left(home) == []
+    assert leftover_files(home) == []
 
 
 def test_etcd_takes_no_settings_from_the_environment(path: Path, tmp_path: Path) -> None:
@@ -87,7 +87,7 @@ def test_programs_for_another_machine_are_refused(path: Path, tmp_path: Path) ->
 
 def test_nothing_is_left_if_the_command_is_killed(path: Path, tmp_path: Path) -> None:
     home = tmp_path / "home"
-    words = [*argv(path)[:-1], str(snapshots.unanswering_programs(tmp_path / "programs"))]
+    words = [*argv(path)[:-1], str(snapshots.unresponsive_binaries(tmp_path / "programs"))]
     with started(words, env=environment(home)) as process:
         wait_until(lambda: paths_below(home, snapshots.OTHER_SOCKET))
         process.kill()

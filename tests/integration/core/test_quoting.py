@@ -6,7 +6,7 @@ import subprocess
 
 import pytest
 
-from orchestrator.core.text import quoted
+from orchestrator.core.text import shell_line
 
 
 @pytest.mark.parametrize(
@@ -14,6 +14,6 @@ from orchestrator.core.text import quoted
     ["plain", "two words", "it's", "a\nb\tc", "o'clock\n", "back\\slash\n", "é\n", "\x7f\u202e", "", "$HOME `x`"],
 )
 def test_quoted_word_round_trips_through_shell(word: str) -> None:
-    line = f"printf %s {quoted((word,))}"
+    line = f"printf %s {shell_line((word,))}"
     assert subprocess.run(["bash", "-c", line], capture_output=True, check=True).stdout.decode() == word
-    assert quoted((word,)).isprintable()
+    assert shell_line((word,)).isprintable()

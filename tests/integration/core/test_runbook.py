@@ -16,7 +16,7 @@ from orchestrator.core.hosts.etcd_tools import Tool, ToolPlace
 from orchestrator.core.inventory.declared import HookPlace, Restart, Volumes, VolumesHook
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.call import Exec
-from orchestrator.core.model.plan import Judge, Look, Phase, Plan, Probe, Step
+from orchestrator.core.model.plan import Judge, Phase, Plan, Probe, Query, Step
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.plans.master import masters_of
 from orchestrator.core.plans.restore import Restore, strategy_of
@@ -24,7 +24,7 @@ from orchestrator.core.report.runbook import runbook
 from orchestrator.core.report.runbook_files import BEGIN, END, hosts_of
 from orchestrator.core.scripts import used_by
 from orchestrator.distros import KUBEADM
-from orchestrator.etcd.frozen import canonical_json
+from orchestrator.frozen import canonical_json
 from tests.support import builders
 from tests.support.screens import GOLDEN
 
@@ -150,7 +150,7 @@ def small_plan(directory: Path, *steps: str, look: str = "true", judge: Judge = 
         Step(id=f"stop.unit.{number}/master-1", host="master-1", title="x", act=Exec(argv=("sh", "-c", text)))
         for number, text in enumerate(steps)
     ]
-    barrier = Probe(looks=(Look(host="master-1", call=Exec(argv=("sh", "-c", look))),), judge=judge)
+    barrier = Probe(looks=(Query(host="master-1", call=Exec(argv=("sh", "-c", look))),), judge=judge)
     phase = Phase(name=PhaseName.STOP, title="stop", steps=tuple(phase_steps), barrier=barrier)
     return with_state_under(PLANS["aided"].model_copy(update={"phases": (phase,), "files": {}}), directory)
 

@@ -15,7 +15,7 @@ import pytest
 from tools.demo.cluster import Cluster, hosts
 from tools.demo.host.sshd import MAX_SESSIONS
 from tools.demo.host_files import DATA
-from tools.demo.hosts import Folders, Host
+from tools.demo.hosts import DirectorySite, Host
 
 pytestmark = pytest.mark.e2e
 
@@ -26,8 +26,8 @@ UNITS = "kublr kublr-kubelet docker docker.socket"
 
 @contextlib.asynccontextmanager
 async def running_cluster(directory: Path, masters: int, workers: int) -> AsyncIterator[Cluster]:
-    cluster = Cluster(Folders(directory, hosts(SUBNET, masters, workers)))
-    cluster.make()
+    cluster = Cluster(DirectorySite(directory, hosts(SUBNET, masters, workers)))
+    cluster.create()
     try:
         await cluster.switch_on()
         yield cluster
@@ -109,7 +109,7 @@ async def test_hold_survives_reboot_and_docker_socket(worker: tuple[Cluster, Hos
 
     with contextlib.suppress(asyncssh.Error):
         await cluster.run(host, "systemctl reboot; sleep 10")
-    await cluster.answers(host)
+    await cluster.wait_for_ssh(host)
     assert set(await states(cluster, host)) == {"inactive"}
 
     await cluster.run(host, f"rm {hold} && systemctl start docker.socket && docker ps")
@@ -121,7 +121,7 @@ async def test_hold_survives_reboot_and_docker_socket(worker: tuple[Cluster, Hos
 async def test_containers_follow_their_services(tmp_path: Path) -> None:
     async with running_cluster(tmp_path, masters=1, workers=0) as cluster:
         (host,) = cluster.masters
-        await cluster.healthy(cluster.masters)
+        await cluster.wait_healthy(cluster.masters)
         etcd = "docker ps --format '{{.Names}}' | grep k8s_etcd_"
         name = (await cluster.run(host, etcd)).strip()
         db = cluster.site.on_host(host, f"{DATA}/member/snap/db")
@@ -134,7 +134,7 @@ async def test_containers_follow_their_services(tmp_path: Path) -> None:
         assert (await cluster.run(host, lock_state)).strip() == "free"
 
         await cluster.run(host, "systemctl start kublr")
-        await cluster.healthy(cluster.masters)
+        await cluster.wait_healthy(cluster.masters)
         restarted = (await cluster.run(host, etcd)).strip()
         assert restarted == name.removesuffix("_0") + "_1"
         assert '"etcd-version":"3.5.1"' in await cluster.run(host, f"docker logs {restarted}")

@@ -39,7 +39,9 @@ def cluster(snapshot_path: Path, tools: Tools, tmp_path_factory: pytest.TempPath
         for member in members:
             snapshots.restore(snapshot_path, member, directory / member.name, TOKEN, members, tools=tools)
         for member in members:
-            etcd = snapshots.running(member, directory / member.name, *snapshots.STEADY, cluster=members, tools=tools)
+            etcd = snapshots.running(
+                member, directory / member.name, *snapshots.DEFAULT_TIMEOUT_FLAGS, cluster=members, tools=tools
+            )
             stack.enter_context(etcd)
         yield Cluster(members, read_snapshot(memoryview(snapshot_path.read_bytes())))
 

@@ -8,9 +8,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from orchestrator.adapters.snapshot_file import open_snapshot
+from orchestrator.adapters.stores.snapshot_file import open_snapshot
 from orchestrator.etcd import live
-from orchestrator.etcd.meta import CorruptError
+from orchestrator.etcd.bbolt import CorruptError
 from tests.support import snapshots
 from tests.support.kubernetes_objects import pair_of
 

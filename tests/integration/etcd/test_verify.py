@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from orchestrator.etcd import bbolt
-from orchestrator.etcd.meta import CorruptError
+from orchestrator.etcd.bbolt import CorruptError
 from orchestrator.etcd.snapshot import SnapshotError, read_snapshot
 from orchestrator.etcd.verify import DESCRIBED_MAX, Trailer, Verification, verify
 from tests.support import snapshots
@@ -161,9 +161,9 @@ def test_no_mutant_loses_keys_unnoticed(intact: bytes) -> None:
     for mutant in mutants(intact, MUTANTS):
         report = verify_bytes(mutant.data)
         if not mutant.sealed:
-            assert not report.is_whole, mutant.what
+            assert not report.is_whole, mutant.mutation
         elif report.is_whole:
-            accepted[mutant.what] += 1
+            accepted[mutant.mutation] += 1
             assert report.readable_entries == original.readable_entries, "a key was lost unnoticed"
             assert read_snapshot(memoryview(mutant.data)).facts.key_entries == entries
     assert not {"cut", "cut page", "double"} & set(accepted)

@@ -10,13 +10,13 @@ from pathlib import Path
 
 import pytest
 
-from orchestrator.adapters.snapshot_file import open_snapshot
+from orchestrator.adapters.stores.snapshot_file import open_snapshot
 from orchestrator.etcd import versions
 from orchestrator.etcd.ids import predict_ids
 from orchestrator.etcd.members import parse_hash_kv, parse_members
 from orchestrator.etcd.snapshot import SnapshotFacts
 from tests.support import snapshots
-from tests.support.snapshots import VERSIONS, EtcdEndedError, Member, put, request, tools_of
+from tests.support.snapshots import VERSIONS, EtcdExitedError, Member, put, request, tools_of
 
 pytestmark = pytest.mark.soak
 
@@ -108,7 +108,7 @@ def observed_failure(snapshot: Path, facts: SnapshotFacts, directory: Path, tool
             assert parse_hash_kv(snapshots.hash_kv(member).body).hash_kv == facts.hash_kv
             put(member, "/registry/new", b"written")
             return ""
-    except EtcdEndedError:
+    except EtcdExitedError:
         return "it does not start"
 
 

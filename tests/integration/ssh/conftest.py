@@ -18,17 +18,17 @@ from typing import Protocol
 import pytest
 
 from orchestrator.adapters.source import FileSource
-from orchestrator.adapters.ssh.connection import Patience
-from orchestrator.adapters.ssh.fleet import Fleet
+from orchestrator.adapters.ssh.connection import Timeouts
+from orchestrator.adapters.ssh.pool import ConnectionPool
 from orchestrator.adapters.templates import read_templates
 from orchestrator.core.inventory.declared import Paths, Policies
 from orchestrator.core.inventory.inventory import Host, Inventory, Role
-from orchestrator.core.model.outcome import Command, Ended, Output
+from orchestrator.core.model.outcome import ActionResult, Command, Output
 from orchestrator.ports import Remote
 from tests.integration.ssh.sshd import Sshd, login_name
 
 TEXTS = read_templates()
-HASTE = Patience(connect_timeout_s=5, unanswered_s=15, keepalive_s=1, heartbeat_s=0.3, join_s=1)
+SHORT_TIMEOUTS = Timeouts(connect_timeout_s=5, unanswered_s=15, keepalive_s=1, heartbeat_s=0.3, join_s=1)
 """Like the production timeouts, but shorter."""
 
 
@@ -69,14 +69,14 @@ class SshSite:
 
     async def connect(self) -> Remote:
         pool = await self._stack.enter_async_context(
-            Fleet(inventory(host(self._server, state=self.state)), TEXTS, None, patience=HASTE)
+            ConnectionPool(inventory(host(self._server, state=self.state)), TEXTS, None, patience=SHORT_TIMEOUTS)
         )
         remote = (await pool.open(["master-1"])).remotes["master-1"]
         assert not isinstance(remote, Output), remote
         return remote
 
     def drop_connections(self) -> int:
-        return self._server.cut()
+        return self._server.kill_sessions()
 
     def kill_wrapper(self, step: str, attempt: str) -> None:
         started = next(self.state.glob(f"*/steps/{step}/{attempt}/started")).read_text()
@@ -140,19 +140,19 @@ def inventory(*hosts: Host) -> Inventory:
     return Inventory(format=1, cluster="contract", distribution="kublr", policies=Policies(), hosts=hosts)
 
 
-async def use_every_verb(remote: Remote | Output, directory: Path) -> None:
+async def check_every_operation(remote: Remote | Output, directory: Path) -> None:
     """Check that every `Remote` operation works as root, real or faked. The host's state is below ``directory``."""
     assert not isinstance(remote, Output), remote.detail
     data = os.urandom(1_000_000) + b"\n" + bytes(range(256)) * 100
     (directory / "source").write_bytes(data)
-    probe = await remote.look(Command(("look.sh", "a b\\n"), 'cat; echo "$1"; id -un'))
+    probe = await remote.query(Command(("look.sh", "a b\\n"), 'cat; echo "$1"; id -un'))
     assert probe.text == f"a b\\n\n{login_name()}\n"
     assert (await remote.settle("run", "1-aaaa", 5)).ok
-    outcome = await remote.act("stop.verb", "1-aaaa", Command(("act.sh",), "cat; id -un; exit 3"))
-    assert (outcome.ended, outcome.exit_code, outcome.log) == (Ended.FAILED, 3, f"{login_name()}\n")
+    outcome = await remote.run_action("stop.verb", "1-aaaa", Command(("act.sh",), "cat; id -un; exit 3"))
+    assert (outcome.result, outcome.exit_code, outcome.log) == (ActionResult.FAILED, 3, f"{login_name()}\n")
     path = directory / "state" / "run" / "file"
     pushed = await remote.push(FileSource(directory / "source"), str(path), "", "1-aaaa")
-    assert pushed.ended is Ended.DONE
+    assert pushed.result is ActionResult.DONE
     assert path.read_bytes() == data
     assert path.owner() == login_name()
     assert b"".join([chunk async for chunk in remote.read(str(path))]) == data

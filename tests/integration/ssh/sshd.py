@@ -66,7 +66,7 @@ def fingerprint(path: Path) -> str:
 class Sshd:
     """One sshd. ``directory`` holds its host key, the client's key and a matching known_hosts file."""
 
-    folder: Path
+    directory: Path
     port: int
     process: subprocess.Popen[bytes] | None = None
     max_sessions: int = 10
@@ -85,28 +85,28 @@ class Sshd:
 
     @property
     def key(self) -> Path:
-        return self.folder / "id"
+        return self.directory / "id"
 
     @property
     def known_hosts(self) -> Path:
-        return self.folder / "known_hosts"
+        return self.directory / "known_hosts"
 
     @property
     def log(self) -> str:
-        return (self.folder / "log").read_text(errors="replace")
+        return (self.directory / "log").read_text(errors="replace")
 
     def write_known_hosts(self) -> None:
-        public = (self.folder / "host_key.pub").read_text()
+        public = (self.directory / "host_key.pub").read_text()
         self.known_hosts.write_text(f"[{self.address}]:{self.port} {public}")
 
     def start(self) -> None:
         binary = shutil.which("sshd")
         if binary is None:
             raise RuntimeError("these tests need OpenSSH's server: run them with `make test`")
-        config = self.folder / "sshd_config"
-        text = CONFIG.format(port=self.port, folder=self.folder, max_sessions=self.max_sessions, path=self._path())
+        config = self.directory / "sshd_config"
+        text = CONFIG.format(port=self.port, folder=self.directory, max_sessions=self.max_sessions, path=self._path())
         config.write_text(text.replace("ListenAddress 127.0.0.1", f"ListenAddress {self.address}"))
-        argv = [*self._privilege_separation(), binary, "-D", "-f", str(config), "-E", str(self.folder / "log")]
+        argv = [*self._privilege_separation(), binary, "-D", "-f", str(config), "-E", str(self.directory / "log")]
         self.process = subprocess.Popen(argv, stdin=subprocess.DEVNULL)
         for _ in range(200):
             with contextlib.suppress(OSError), socket.create_connection((self.address, self.port)):
@@ -121,10 +121,10 @@ class Sshd:
         system = f"/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:{UNPACKED_BINARIES}"
         if os.getuid() == 0:
             return system
-        (self.folder / "bin").mkdir(exist_ok=True)
-        (self.folder / "bin/id").write_text(FAKE_ROOT_ID)
-        (self.folder / "bin/id").chmod(0o755)
-        return f"{self.folder}/bin:{system}"
+        (self.directory / "bin").mkdir(exist_ok=True)
+        (self.directory / "bin/id").write_text(FAKE_ROOT_ID)
+        (self.directory / "bin/id").chmod(0o755)
+        return f"{self.directory}/bin:{system}"
 
     def _privilege_separation(self) -> list[str]:
         """Return a command prefix that provides the `sshd` user, which root's sshd needs, if that user is missing."""
@@ -133,14 +133,14 @@ class Sshd:
         Path("/run/sshd").mkdir(mode=0o755, exist_ok=True)
         if any(user.pw_name == "sshd" for user in pwd.getpwall()):
             return []
-        users = self.folder / "passwd"
+        users = self.directory / "passwd"
         users.write_text(Path("/etc/passwd").read_text() + "sshd:x:65533:65534::/run/sshd:/usr/sbin/nologin\n")
         return ["unshare", "--mount", "sh", "-c", 'mount --bind "$0" /etc/passwd && exec "$@"', str(users)]
 
     def stop(self) -> None:
         """Stop the server and its sessions."""
         assert self.process is not None
-        while self.cut():  # kill the sessions first, because they outlive the server
+        while self.kill_sessions():  # kill the sessions first, because they outlive the server
             time.sleep(0.01)
         self.process.terminate()
         self.process.wait(10)
@@ -151,7 +151,7 @@ class Sshd:
         for session in children(self.process.pid):
             _signal(session, signal.SIGSTOP)
 
-    def cut(self) -> int:
+    def kill_sessions(self) -> int:
         """Kill every session's sshd, as if the network had failed. Return the number of sessions."""
         assert self.process is not None
         sessions = children(self.process.pid)

@@ -106,7 +106,7 @@ else:
 class Swift:
     """One Swift object store, with its S3 interface at ``endpoint``."""
 
-    folder: Path
+    directory: Path
     port: int = field(default_factory=free_port)
     secret: str = field(default_factory=lambda: secrets.token_hex(16))
     processes: list[subprocess.Popen[bytes]] = field(default_factory=list)
@@ -128,14 +128,14 @@ class Swift:
 
     @property
     def log(self) -> str:
-        return (self.folder / "log").read_text(errors="replace")
+        return (self.directory / "log").read_text(errors="replace")
 
     def start(self) -> None:
         """Start all four servers. Raise RuntimeError if one does not start."""
-        (self.folder / "devices" / "disk").mkdir(parents=True)
-        (self.folder / "swift.conf").write_text("[swift-hash]\nswift_hash_path_suffix = tests\n")
+        (self.directory / "devices" / "disk").mkdir(parents=True)
+        (self.directory / "swift.conf").write_text("[swift-hash]\nswift_hash_path_suffix = tests\n")
         ports = {kind: free_port() for kind in ("account", "container", "object")}
-        subprocess.run([PYTHON, "-c", RINGS, str(self.folder), *map(str, ports.values())], check=True)
+        subprocess.run([PYTHON, "-c", RINGS, str(self.directory), *map(str, ports.values())], check=True)
         for kind, port in ports.items():
             self._serve(kind, port, SERVER)
         self._serve("proxy", self.port, PROXY)
@@ -151,11 +151,17 @@ class Swift:
         subprocess.run(argv, check=True)
 
     def _serve(self, kind: str, port: int, text: str) -> None:
-        config = self.folder / f"{kind}.conf"
-        values = {"folder": self.folder, "port": port, "kind": kind, "user": getpass.getuser(), "secret": self.secret}
+        config = self.directory / f"{kind}.conf"
+        values = {
+            "folder": self.directory,
+            "port": port,
+            "kind": kind,
+            "user": getpass.getuser(),
+            "secret": self.secret,
+        }
         config.write_text(text.format_map(values))
-        argv = [PYTHON, "-c", RUN, str(self.folder), kind, str(config)]
-        with (self.folder / "log").open("ab") as log:
+        argv = [PYTHON, "-c", RUN, str(self.directory), kind, str(config)]
+        with (self.directory / "log").open("ab") as log:
             process = subprocess.Popen(argv, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
         self.processes.append(process)
 

@@ -15,7 +15,7 @@ import pytest
 
 from tests.integration.ssh.sshd import Sshd, login_name
 from tests.support import snapshots
-from tests.support.watching import WITHIN_S, started, wait_until
+from tests.support.watching import TIMEOUT_S, started, wait_until
 
 MARKERS = {"attempt", "reserve", "steps"}
 """The small files that stay on a host to record the last rehearsal."""
@@ -104,7 +104,7 @@ def test_interrupted_copy_is_deleted(site: Site, snapshot: Path) -> None:
     with site.start(snapshot, "--etcd", snapshots.BINARIES) as laptop:
         wait_until(lambda: any(site.state.glob("rehearsal/snapshot.db.part.*")))
         laptop.send_signal(signal.SIGINT)
-        assert laptop.wait(WITHIN_S) == 128 + signal.SIGINT
+        assert laptop.wait(TIMEOUT_S) == 128 + signal.SIGINT
     wait_until(lambda: not site.leftovers)
 
 
@@ -116,7 +116,7 @@ def test_host_cleans_up_if_laptop_dies(site: Site, snapshot: Path) -> None:
 
 
 def test_next_rehearsal_removes_leftovers_of_reboot(site: Site, snapshot: Path, tmp_path: Path) -> None:
-    with site.start(snapshot, "--etcd", snapshots.unanswering_programs(tmp_path / "programs")) as laptop:
+    with site.start(snapshot, "--etcd", snapshots.unresponsive_binaries(tmp_path / "programs")) as laptop:
         wait_until((site.state / "rehearsal/throwaway" / snapshots.OTHER_SOCKET).exists)
         laptop.kill()
     while running_pids := site.running_pids():

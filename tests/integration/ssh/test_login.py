@@ -15,22 +15,22 @@ import pytest
 
 from orchestrator.adapters.clock import SystemClock
 from orchestrator.adapters.ssh.config import read_config
-from orchestrator.adapters.ssh.connection import Line, Patience
-from orchestrator.adapters.ssh.fleet import Fleet
+from orchestrator.adapters.ssh.connection import Connection, Timeouts
+from orchestrator.adapters.ssh.pool import ConnectionPool
 from orchestrator.adapters.ssh.route import route
 from orchestrator.core.inventory.inventory import Host, Role
-from orchestrator.core.model.outcome import Command, Ended, Failure, Output
+from orchestrator.core.model.outcome import ActionResult, Command, Failure, Output
 from orchestrator.core.scripts import Scripts
 from orchestrator.distros import DISTROS
 from orchestrator.engine.observe import observe, refuse_silent
 from orchestrator.errors import LoginError, UsageError
 from orchestrator.ports import Remote
-from tests.integration.ssh.conftest import HASTE, TEXTS, host, inventory, use_every_verb
+from tests.integration.ssh.conftest import SHORT_TIMEOUTS, TEXTS, check_every_operation, host, inventory
 from tests.integration.ssh.sshd import CONFIG, Sshd, fingerprint, free_port, login_name, make_key
 from tests.support.logins import log_in_all
 
-ONE_TRY = Patience(connect_timeout_s=1, connect_tries=1, unanswered_s=1)
-ONE_LONG_TRY = Patience(connect_timeout_s=15, connect_tries=1, unanswered_s=1)
+ONE_TRY = Timeouts(connect_timeout_s=1, connect_tries=1, unanswered_s=1)
+ONE_LONG_TRY = Timeouts(connect_timeout_s=15, connect_tries=1, unanswered_s=1)
 """For logins that must succeed, which can take seconds on a busy machine."""
 
 
@@ -52,13 +52,15 @@ def server(public_directory: Path) -> Iterator[Sshd]:
 
 
 @asynccontextmanager
-async def connect(*hosts: Host, patience: Patience = HASTE) -> AsyncIterator[tuple[Fleet, Remote | Output]]:
+async def connect(
+    *hosts: Host, patience: Timeouts = SHORT_TIMEOUTS
+) -> AsyncIterator[tuple[ConnectionPool, Remote | Output]]:
     """Open a connection pool. Yield the pool and the result of connecting to the first host."""
-    async with Fleet(inventory(*hosts), TEXTS, None, patience=patience) as pool:
+    async with ConnectionPool(inventory(*hosts), TEXTS, None, patience=patience) as pool:
         yield pool, (await log_in_all(pool, [hosts[0].name]))[hosts[0].name]
 
 
-async def connection_failure(*hosts: Host, patience: Patience = HASTE) -> Output:
+async def connection_failure(*hosts: Host, patience: Timeouts = SHORT_TIMEOUTS) -> Output:
     async with connect(*hosts, patience=patience) as (_, output):
         assert isinstance(output, Output)
         assert output.exit_code is None
@@ -67,7 +69,7 @@ async def connection_failure(*hosts: Host, patience: Patience = HASTE) -> Output
 
 async def echo_hello(remote: Remote | Output) -> str:
     assert not isinstance(remote, Output), remote.detail
-    return (await remote.look(Command(("echo", "hello"), as_root=False))).text
+    return (await remote.query(Command(("echo", "hello"), as_root=False))).text
 
 
 # --- host keys -------------------------------------------------------------------------------------------
@@ -76,14 +78,14 @@ async def echo_hello(remote: Remote | Output) -> str:
 async def test_fingerprint_is_reported(sshd: Sshd) -> None:
     async with connect(host(sshd)) as (pool, remote):
         assert await echo_hello(remote) == "hello\n"
-        assert pool.host_key("master-1") == fingerprint(sshd.folder / "host_key.pub")
+        assert pool.host_key("master-1") == fingerprint(sshd.directory / "host_key.pub")
 
 
 async def test_unknown_key_is_refused_with_command_to_add_it(sshd: Sshd, tmp_path: Path) -> None:
     file = tmp_path / "known hosts"
     output = await connection_failure(host(sshd, known_hosts=(str(file),)))
     assert output.failure is Failure.HOST_KEY
-    assert fingerprint(sshd.folder / "host_key.pub") in output.detail
+    assert fingerprint(sshd.directory / "host_key.pub") in output.detail
     add_command = output.detail.partition("then add it: ")[2]
     subprocess.run(["sh", "-c", add_command], check=True, capture_output=True)
     async with connect(host(sshd, known_hosts=(str(file),))) as (_, remote):
@@ -91,12 +93,12 @@ async def test_unknown_key_is_refused_with_command_to_add_it(sshd: Sshd, tmp_pat
 
 
 async def test_changed_key_is_refused_with_command_to_remove_old_one(server: Sshd) -> None:
-    old = fingerprint(server.folder / "host_key.pub")
+    old = fingerprint(server.directory / "host_key.pub")
     server.stop()
-    make_key(server.folder / "host_key")
+    make_key(server.directory / "host_key")
     server.start()
     output = await connection_failure(host(server))
-    new = fingerprint(server.folder / "host_key.pub")
+    new = fingerprint(server.directory / "host_key.pub")
     assert output.failure is Failure.HOST_KEY
     assert "changed" in output.detail and old in output.detail and new in output.detail
     remove_command = output.detail.partition("delete the old key (")[2].partition(")")[0]
@@ -106,13 +108,13 @@ async def test_changed_key_is_refused_with_command_to_remove_old_one(server: Ssh
 
 
 async def test_key_of_other_type_counts_as_changed(server: Sshd) -> None:
-    old = fingerprint(server.folder / "host_key.pub")
+    old = fingerprint(server.directory / "host_key.pub")
     server.stop()
-    make_key(server.folder / "host_key", kind="ecdsa")
+    make_key(server.directory / "host_key", kind="ecdsa")
     server.start()
     output = await connection_failure(host(server))
     assert output.failure is Failure.HOST_KEY
-    assert old in output.detail and fingerprint(server.folder / "host_key.pub") in output.detail
+    assert old in output.detail and fingerprint(server.directory / "host_key.pub") in output.detail
 
 
 async def test_operators_known_hosts_are_read(sshd: Sshd, home: Path) -> None:
@@ -165,7 +167,7 @@ async def test_known_hosts_files_of_the_ssh_config_are_read(sshd: Sshd, home: Pa
 
 
 async def test_host_key_alias_is_respected(sshd: Sshd, home: Path) -> None:
-    (home / ".ssh" / "known_hosts").write_text(f"some-name {(sshd.folder / 'host_key.pub').read_text()}")
+    (home / ".ssh" / "known_hosts").write_text(f"some-name {(sshd.directory / 'host_key.pub').read_text()}")
     config = home / "config"
     config.write_text("Host 127.0.0.1\nHostKeyAlias some-name\n")
     async with connect(host(sshd, known_hosts=(), config=str(config))) as (_, remote):
@@ -173,7 +175,7 @@ async def test_host_key_alias_is_respected(sshd: Sshd, home: Path) -> None:
 
 
 async def test_pinned_key_is_accepted(sshd: Sshd) -> None:
-    for pin in (fingerprint(sshd.folder / "host_key.pub"), (sshd.folder / "host_key.pub").read_text().strip()):
+    for pin in (fingerprint(sshd.directory / "host_key.pub"), (sshd.directory / "host_key.pub").read_text().strip()):
         async with connect(host(sshd, known_hosts=(), host_key=(pin,))) as (_, remote):
             assert await echo_hello(remote) == "hello\n"
 
@@ -183,7 +185,7 @@ async def test_only_pinned_keys_are_accepted(sshd: Sshd, tmp_path: Path) -> None
     pin = fingerprint(tmp_path / "other.pub")
     output = await connection_failure(host(sshd, host_key=(pin,)))
     assert output.failure is Failure.HOST_KEY
-    assert pin in output.detail and fingerprint(sshd.folder / "host_key.pub") in output.detail
+    assert pin in output.detail and fingerprint(sshd.directory / "host_key.pub") in output.detail
 
 
 # --- ciphers ---------------------------------------------------------------------------------------------
@@ -191,7 +193,7 @@ async def test_only_pinned_keys_are_accepted(sshd: Sshd, tmp_path: Path) -> None
 
 async def negotiated_cipher(host: Host) -> str:
     """Return the cipher of a connection to the host."""
-    link = Line(route(host, inventory(host)), None, HASTE)
+    link = Connection(route(host, inventory(host)), None, SHORT_TIMEOUTS)
     try:
         return str((await link.connection()).get_extra_info("send_cipher"))
     finally:
@@ -262,10 +264,10 @@ async def test_login_without_shell_is_reported(sshd: Sshd) -> None:
 
 async def test_notice_instead_of_shell_is_reported(server: Sshd) -> None:
     notice = 'Please login as the user \\"debian\\" rather than \\"root\\".'
-    keys = server.folder / "authorized_keys"
+    keys = server.directory / "authorized_keys"
     keys.write_text(f"command=\"echo '{notice}'; exit 142\" {keys.read_text()}")
     master = host(server)
-    async with Fleet(inventory(master), TEXTS, None, patience=HASTE) as pool:
+    async with ConnectionPool(inventory(master), TEXTS, None, patience=SHORT_TIMEOUTS) as pool:
         opened = await pool.open([master.name])
         observation = await observe(inventory(master), opened, DISTROS["kublr"], Scripts(TEXTS), SystemClock())
     with pytest.raises(LoginError, match='no shell for this login: Please login as the user "debian"'):
@@ -274,7 +276,7 @@ async def test_notice_instead_of_shell_is_reported(server: Sshd) -> None:
 
 async def test_encrypted_key_without_agent_is_reported(server: Sshd, tmp_path: Path) -> None:
     public = make_key(tmp_path / "locked", passphrase="throw-away")
-    (server.folder / "authorized_keys").write_text(public)
+    (server.directory / "authorized_keys").write_text(public)
     output = await connection_failure(host(server, key=str(tmp_path / "locked")))
     assert output.failure is Failure.LOGIN
     assert f"ssh-add {tmp_path / 'locked'}" in output.detail
@@ -293,7 +295,7 @@ async def test_agent_keys_are_used_but_agent_is_not_forwarded(
         async with connect(host(sshd, key=None)) as (_, remote):
             assert await echo_hello(remote) == "hello\n"
             assert not isinstance(remote, Output)
-            forwarded = await remote.look(Command(("agent.sh",), "echo ${SSH_AUTH_SOCK-none}"))
+            forwarded = await remote.query(Command(("agent.sh",), "echo ${SSH_AUTH_SOCK-none}"))
             assert forwarded.text == "none\n"
     finally:
         agent.terminate()
@@ -385,8 +387,8 @@ async def test_unresponsive_host_is_unreachable(sshd: Sshd) -> None:
 
 async def test_connection_is_retried(server: Sshd) -> None:
     server.stop()
-    timeouts = Patience(connect_timeout_s=3, connect_tries=30)
-    async with Fleet(inventory(host(server)), TEXTS, None, patience=timeouts) as pool:
+    timeouts = Timeouts(connect_timeout_s=3, connect_tries=30)
+    async with ConnectionPool(inventory(host(server)), TEXTS, None, patience=timeouts) as pool:
         opening = asyncio.create_task(log_in_all(pool, ["master-1"]))
         await asyncio.sleep(0.3)
         server.start()
@@ -404,31 +406,31 @@ async def test_vanished_host_becomes_unreachable(server: Sshd) -> None:
         assert await echo_hello(remote) == "hello\n"
         assert not isinstance(remote, Output)
         server.stop()
-        output = await remote.look(Command(("true",)))
+        output = await remote.query(Command(("true",)))
         assert output.failure is Failure.UNREACHABLE and "master-1" in output.detail
 
 
 async def test_frozen_connection_is_replaced(server: Sshd, tmp_path: Path) -> None:
     ran = tmp_path / "ran"
-    timeouts = Patience(connect_timeout_s=3, unanswered_s=30, keepalive_s=60)
+    timeouts = Timeouts(connect_timeout_s=3, unanswered_s=30, keepalive_s=60)
     async with connect(host(server, state=tmp_path / "state"), patience=timeouts) as (_, remote):
         assert not isinstance(remote, Output)
         await remote.settle("run", "1-aaaa", 5)
         server.freeze()
-        assert (await remote.look(Command(("echo", "there")))).text == "there\n"
+        assert (await remote.query(Command(("echo", "there")))).text == "there\n"
         action = Command(("act.sh", str(ran)), 'echo >>"$1"')
-        assert (await remote.act("stop.x", "1-aaaa", action)).ended is Ended.DONE
+        assert (await remote.run_action("stop.x", "1-aaaa", action)).result is ActionResult.DONE
     assert ran.read_text() == "\n"
 
 
 async def test_action_is_reattached_after_frozen_connection(server: Sshd, tmp_path: Path) -> None:
     ran = tmp_path / "ran"
-    timeouts = Patience(connect_timeout_s=3, unanswered_s=30, keepalive_s=0.3)
+    timeouts = Timeouts(connect_timeout_s=3, unanswered_s=30, keepalive_s=0.3)
     async with connect(host(server, state=tmp_path / "state"), patience=timeouts) as (_, remote):
         assert not isinstance(remote, Output)
         await remote.settle("run", "1-aaaa", 5)
         action = Command(("act.sh", str(ran)), 'echo >>"$1"; sleep 1; exit 3')
-        task = asyncio.create_task(remote.act("stop.x", "1-aaaa", action))
+        task = asyncio.create_task(remote.run_action("stop.x", "1-aaaa", action))
         while not ran.exists():
             await asyncio.sleep(0.02)
         server.freeze()
@@ -438,7 +440,7 @@ async def test_action_is_reattached_after_frozen_connection(server: Sshd, tmp_pa
 
 async def test_failing_host_does_not_block_others(sshd: Sshd) -> None:
     hosts = (host(sshd), host(sshd, name="master-2", port=free_port()))
-    async with Fleet(inventory(*hosts), TEXTS, None, patience=ONE_LONG_TRY) as pool:
+    async with ConnectionPool(inventory(*hosts), TEXTS, None, patience=ONE_LONG_TRY) as pool:
         opened_hosts = await log_in_all(pool, ["master-1", "master-2"])
     assert isinstance(opened_hosts["master-2"], Output)
     assert not isinstance(opened_hosts["master-1"], Output)
@@ -450,7 +452,7 @@ async def test_at_most_eight_concurrent_channels(sshd: Sshd, tmp_path: Path) -> 
     probe = Command(("look.sh", str(marks)), f'echo 1 >>"$1"; {wait_for_five}; sleep 0.1; echo -1 >>"$1"')
     async with connect(host(sshd)) as (_, remote):
         assert not isinstance(remote, Output)
-        outputs = await asyncio.gather(*(remote.look(probe) for _ in range(30)))
+        outputs = await asyncio.gather(*(remote.query(probe) for _ in range(30)))
     assert {output.exit_code for output in outputs} == {0}
     concurrency = list(accumulate(int(mark) for mark in marks.read_text().split()))
     assert len(concurrency) == 60, "each probe ran once"
@@ -467,10 +469,10 @@ async def test_sshd_with_few_sessions_gets_more_connections(
         async with connect(host(server, state=tmp_path / "state")) as (_, remote):
             assert not isinstance(remote, Output)
             assert (await remote.settle("run", "1-aaaa", 5)).ok
-            probes = (remote.look(Command(("sleep", "0.1"))) for _ in range(6))
+            probes = (remote.query(Command(("sleep", "0.1"))) for _ in range(6))
             assert {output.exit_code for output in await asyncio.gather(*probes)} == {0}
-            assert (await remote.act("stop.x", "1-aaaa", Command(("true",)))).ended is Ended.DONE
-            await use_every_verb(remote, tmp_path)
+            assert (await remote.run_action("stop.x", "1-aaaa", Command(("true",)))).result is ActionResult.DONE
+            await check_every_operation(remote, tmp_path)
     finally:
         server.stop()
 
@@ -488,7 +490,7 @@ def login_count(server: Sshd) -> int:
 
 async def test_bastion_is_opened_once_and_shared(sshd: Sshd, server: Sshd) -> None:
     masters = [host(sshd, name=f"master-{n}", jump="bastion-1") for n in (1, 2, 3)]
-    async with Fleet(inventory(*masters, bastion(server)), TEXTS, None, patience=HASTE) as pool:
+    async with ConnectionPool(inventory(*masters, bastion(server)), TEXTS, None, patience=SHORT_TIMEOUTS) as pool:
         # Equal routes would share one connection, so three masters behind one sshd need three names.
         remotes = await log_in_all(pool, [master.name for master in masters])
         for remote in remotes.values():
@@ -517,7 +519,7 @@ async def test_bastion_of_ssh_config_is_shared_and_checked(sshd: Sshd, server: S
         host(sshd, name=f"master-{n}", config=str(config), user=user)
         for n, user in ((1, login_name()), (2, "no-such-user"))
     ]
-    async with Fleet(inventory(*masters), TEXTS, None, patience=HASTE) as pool:
+    async with ConnectionPool(inventory(*masters), TEXTS, None, patience=SHORT_TIMEOUTS) as pool:
         remotes = await log_in_all(pool, ["master-1", "master-2"])
         assert await echo_hello(remotes["master-1"]) == "hello\n"
         refused = remotes["master-2"]
@@ -538,13 +540,13 @@ async def test_circular_proxy_jump_is_reported(sshd: Sshd, home: Path) -> None:
 async def test_broken_bastion_is_reopened(sshd: Sshd, server: Sshd) -> None:
     async with connect(host(sshd, jump="bastion-1"), bastion(server)) as (_, remote):
         assert await echo_hello(remote) == "hello\n"
-        assert server.cut() == 1
+        assert server.kill_sessions() == 1
         assert await echo_hello(remote) == "hello\n"
     assert login_count(server) == 2
 
 
 async def test_bastion_that_refuses_login_is_reported(sshd: Sshd, server: Sshd, tmp_path: Path) -> None:
-    (server.folder / "authorized_keys").write_text(make_key(tmp_path / "other"))
+    (server.directory / "authorized_keys").write_text(make_key(tmp_path / "other"))
     output = await connection_failure(host(sshd, jump="bastion-1"), bastion(server))
     assert output.failure is Failure.LOGIN and "bastion-1" in output.detail
 

@@ -7,15 +7,15 @@ from pathlib import Path
 
 import pytest
 
-from orchestrator.adapters.ssh.fleet import Fleet
+from orchestrator.adapters.ssh.pool import ConnectionPool
 from orchestrator.core.inventory.inventory import Host
-from tests.integration.ssh.conftest import HASTE, TEXTS, host, inventory, use_every_verb
+from tests.integration.ssh.conftest import SHORT_TIMEOUTS, TEXTS, check_every_operation, host, inventory
 from tests.integration.ssh.sshd import Sshd
 
 
 async def connect_and_check(declared: Host, directory: Path) -> None:
-    async with Fleet(inventory(declared), TEXTS, None, patience=HASTE) as pool:
-        await use_every_verb((await pool.open([declared.name])).remotes[declared.name], directory)
+    async with ConnectionPool(inventory(declared), TEXTS, None, patience=SHORT_TIMEOUTS) as pool:
+        await check_every_operation((await pool.open([declared.name])).remotes[declared.name], directory)
 
 
 async def test_every_operation_works_over_ipv6(public_directory: Path, tmp_path: Path) -> None:

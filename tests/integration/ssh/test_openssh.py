@@ -16,14 +16,14 @@ from pathlib import Path
 import pytest
 
 from orchestrator.adapters.ssh import openssh
-from orchestrator.adapters.ssh.connection import Line, NoAnswerError, Patience
-from orchestrator.adapters.ssh.fleet import MOST_LOOKUPS, Fleet
+from orchestrator.adapters.ssh.connection import Connection, NoAnswerError, Timeouts
+from orchestrator.adapters.ssh.pool import MOST_LOOKUPS, ConnectionPool
 from orchestrator.adapters.ssh.route import Endpoint, route
 from orchestrator.errors import UsageError
 from tests.integration.ssh.conftest import TEXTS, host, inventory
 from tests.integration.ssh.sshd import Sshd, free_port, login_name, make_key
 
-LONG_TIMEOUTS = Patience(connect_timeout_s=30, connect_tries=1)
+LONG_TIMEOUTS = Timeouts(connect_timeout_s=30, connect_tries=1)
 NETCAT = """
 import os, select, socket, sys
 peer = socket.create_connection(("127.0.0.1", int(sys.argv[1])))
@@ -74,11 +74,11 @@ class Laptop:
         master = host(self.server, config=str(config), **unset).model_copy(update={"address": address})
         return route(master, inventory(master))
 
-    async def log_in(self, endpoint: Endpoint, patience: Patience = LONG_TIMEOUTS) -> str:
+    async def log_in(self, endpoint: Endpoint, patience: Timeouts = LONG_TIMEOUTS) -> str:
         """Return the key that the product logs in with. Raise NoAnswerError if the login fails."""
         start = len(self.server.log)
-        via = Line(endpoint.via, None, patience) if endpoint.via else None
-        link = Line(endpoint, via, patience)
+        via = Connection(endpoint.via, None, patience) if endpoint.via else None
+        link = Connection(endpoint, via, patience)
         try:
             await (await link.connection()).run("true", check=True)
         finally:
@@ -238,7 +238,7 @@ def test_name_with_shell_syntax_never_reaches_a_proxy(laptop: Laptop) -> None:
 
 async def test_connect_timeout_of_ssh_config_extends_login_timeout(laptop: Laptop) -> None:
     endpoint = laptop.endpoint(laptop.config(KEY + "ConnectTimeout 1m"))
-    assert await laptop.log_in(endpoint, Patience(connect_timeout_s=1e-6))
+    assert await laptop.log_in(endpoint, Timeouts(connect_timeout_s=1e-6))
 
 
 async def test_unknown_host_behind_a_proxy_is_added_with_ssh(laptop: Laptop, tmp_path: Path) -> None:
@@ -257,7 +257,7 @@ async def test_lookups_are_concurrent_and_bounded(laptop: Laptop, tmp_path: Path
     )
     config, port = laptop.config(f'HostName 127.0.0.1\nMatch exec "sh {probe}"'), free_port()
     hosts = [host(laptop.server, name=f"m{n}", address=f"m{n}", port=port, config=str(config)) for n in range(12)]
-    async with Fleet(inventory(*hosts), TEXTS, None, patience=LONG_TIMEOUTS) as pool:
+    async with ConnectionPool(inventory(*hosts), TEXTS, None, patience=LONG_TIMEOUTS) as pool:
         await pool.open([master.name for master in hosts])
     deltas = [int(mark) for mark in marks.read_text().split()]
     assert deltas.count(1) == len(hosts)
@@ -268,7 +268,7 @@ async def test_open_files_limit_is_raised(laptop: Laptop) -> None:
     limits = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (256, limits[1]))
     try:
-        async with Fleet(inventory(host(laptop.server)), TEXTS, None):
+        async with ConnectionPool(inventory(host(laptop.server)), TEXTS, None):
             assert resource.getrlimit(resource.RLIMIT_NOFILE)[0] >= min(4096, limits[1])
     finally:
         resource.setrlimit(resource.RLIMIT_NOFILE, limits)

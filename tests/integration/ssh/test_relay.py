@@ -17,19 +17,19 @@ from pathlib import Path
 import pytest
 
 from orchestrator.adapters.source import FileSource
-from orchestrator.adapters.ssh.carrier import SshCarrier
-from orchestrator.adapters.ssh.fleet import Fleet
-from orchestrator.adapters.ssh.packing import Limit
+from orchestrator.adapters.ssh.compression import Limit
+from orchestrator.adapters.ssh.distributor import SshCarrier
+from orchestrator.adapters.ssh.pool import ConnectionPool
 from orchestrator.adapters.ssh.relay import End
 from orchestrator.adapters.ssh.remote import SshRemote
-from orchestrator.core.model.outcome import Ended, Outcome
+from orchestrator.core.model.outcome import ActionOutcome, ActionResult
 from orchestrator.core.model.plan import Push
 from orchestrator.core.transfer import chains
 from orchestrator.core.transfer.relay import Link, Packing, Relay
 from orchestrator.engine import transfer as transfer_module
 from orchestrator.engine.transfer import Transfers
-from orchestrator.ports import Source
-from tests.integration.ssh.conftest import HASTE, TEXTS, host, inventory
+from orchestrator.ports import PushSource
+from tests.integration.ssh.conftest import SHORT_TIMEOUTS, TEXTS, host, inventory
 from tests.integration.ssh.sshd import Sshd, login_name
 from tests.integration.ssh.waiting import until
 from tests.support.watching import command_lines, paths_below
@@ -66,14 +66,14 @@ class RelaySite:
 
     def link(self, sender: str, receiver: str) -> Link:
         server = self.servers[receiver]
-        kind, key, *_ = (server.folder / "host_key.pub").read_text().split()
+        kind, key, *_ = (server.directory / "host_key.pub").read_text().split()
         return Link(
             giver=sender,
             taker=receiver,
             address="127.0.0.1",
             port=server.port,
             login=login_name(),
-            keys=str(server.folder / "authorized_keys"),
+            keys=str(server.directory / "authorized_keys"),
             host_key=f"{kind} {key}",
         )
 
@@ -81,7 +81,7 @@ class RelaySite:
         return self.directory / name / run_of(name) / "snapshot.db"
 
     def keys(self, name: str) -> bytes:
-        return (self.servers[name].folder / "authorized_keys").read_bytes()
+        return (self.servers[name].directory / "authorized_keys").read_bytes()
 
     async def settle(self, attempt: str) -> None:
         for name, remote in self.remotes.items():
@@ -96,14 +96,16 @@ class RelaySite:
         carrier = SshCarrier({name: partial(self.end, name) for name in self.remotes}, relay, Limit(limit))
         return Transfers(relay, carrier, attempt, self.notes.append)
 
-    async def bring(self, transfers: Transfers, source: Source, names: tuple[str, ...] = NAMES) -> dict[str, Outcome]:
+    async def bring(
+        self, transfers: Transfers, source: PushSource, names: tuple[str, ...] = NAMES
+    ) -> dict[str, ActionOutcome]:
         sha256 = await source.sha256(source.size_bytes)
 
-        async def bring_to(name: str) -> Outcome:
+        async def bring_to(name: str) -> ActionOutcome:
             push = Push(path=str(self.path(name)), sha256=sha256, size_bytes=source.size_bytes)
             reported = self.progress.setdefault(name, [])
 
-            async def open_source() -> Source:
+            async def open_source() -> PushSource:
                 return source
 
             return await transfers.bring(name, push, open_source, lambda done, total: reported.append(done))
@@ -127,8 +129,8 @@ def servers(public_directory: Path) -> Iterator[dict[str, Sshd]]:
 async def site(request: pytest.FixtureRequest, servers: dict[str, Sshd], tmp_path: Path) -> AsyncIterator[RelaySite]:
     """Three connected hosts. An indirect parameter overrides some of the timeouts."""
     hosts = [host(servers[name], state=tmp_path / name, name=name, node=name) for name in NAMES]
-    patience = replace(HASTE, **getattr(request, "param", {}))
-    async with Fleet(inventory(*hosts), TEXTS, None, patience=patience) as pool:
+    patience = replace(SHORT_TIMEOUTS, **getattr(request, "param", {}))
+    async with ConnectionPool(inventory(*hosts), TEXTS, None, patience=patience) as pool:
         site = RelaySite(tmp_path, servers)
         opened = await pool.open(NAMES)
         assert opened.failures == {}
@@ -171,7 +173,7 @@ def all_hosts_have(site: RelaySite, source: Path) -> bool:
 async def test_laptop_sends_once_and_every_host_gets_file(site: RelaySite, packing: Packing) -> None:
     source = CountingSource(write_sample_file(site.directory / "source", 20_000_000))
     outcomes = await site.bring(site.transfers(relay=Relay(packing=packing, links=site.links)), source)
-    assert {outcome.ended for outcome in outcomes.values()} == {Ended.DONE}
+    assert {outcome.result for outcome in outcomes.values()} == {ActionResult.DONE}
     assert all_hosts_have(site, site.directory / "source")
     assert source.read_bytes == source.size_bytes
     assert all(reported[-1] == source.size_bytes for reported in site.progress.values())
@@ -200,7 +202,7 @@ async def test_host_that_already_has_file_forwards_it(site: RelaySite) -> None:
     shutil.copy(path, site.path("two"))
     source = CountingSource(path)
     outcomes = await site.bring(site.transfers(), source)
-    assert {outcome.ended for outcome in outcomes.values()} == {Ended.DONE}
+    assert {outcome.result for outcome in outcomes.values()} == {ActionResult.DONE}
     assert all_hosts_have(site, path)
     assert source.read_bytes == 0
 
@@ -218,13 +220,13 @@ async def test_sender_with_changed_file_is_replaced(site: RelaySite) -> None:
         source_path=str(changed),
     )
 
-    async def open_source() -> Source:
+    async def open_source() -> PushSource:
         return source
 
     transfers = site.transfers()
     outcome = await transfers.bring("two", push, open_source, lambda done, total: None)
     await transfers.close()
-    assert outcome.ended is Ended.DONE
+    assert outcome.result is ActionResult.DONE
     assert sha256(site.path("two")) == sha256(path)
     assert site.notes == ["one cannot send it to two: nothing intact has arrived"]
 
@@ -246,7 +248,7 @@ async def test_faulty_sender_is_reported_and_bypassed(
     site.hostile["one"] = FAULTY_SENDERS[fault]
     relay = Relay(packing=Packing.NONE, links=site.links)
     outcomes = await site.bring(site.transfers(relay=relay), FileSource(path), NAMES[:2])
-    assert {outcome.ended for outcome in outcomes.values()} == {Ended.DONE}
+    assert {outcome.result for outcome in outcomes.values()} == {ActionResult.DONE}
     assert sha256(site.path("two")) == sha256(path)
     assert len([note for note in site.notes if note.startswith("one cannot send it to two: ")]) == 1, site.notes
 
@@ -269,7 +271,10 @@ async def test_flooding_host_does_not_block_others(
     path = write_sample_file(site.directory / "source", 3_000_000)
     site.hostile["two"] = f"take() {{ {flood}; }}"
     outcomes = await site.bring(site.transfers(), FileSource(path), NAMES[:2])
-    assert {name: outcome.ended for name, outcome in outcomes.items()} == {"one": Ended.DONE, "two": Ended.LOST}
+    assert {name: outcome.result for name, outcome in outcomes.items()} == {
+        "one": ActionResult.DONE,
+        "two": ActionResult.LOST,
+    }
     for part in site.path("two").parent.glob("*.part.*"):
         part.unlink()  # left for another attempt to resume from
 
@@ -278,7 +283,7 @@ async def test_transfer_interrupted_after_last_byte_is_completed(site: RelaySite
     source = CountingSource(write_sample_file(site.directory / "source", 3_000_000))
     shutil.copy(site.directory / "source", f"{site.path('one')}.part.0-zzzz.0")
     outcomes = await site.bring(site.transfers(), source, NAMES[:1])
-    assert outcomes["one"].ended is Ended.DONE, outcomes
+    assert outcomes["one"].result is ActionResult.DONE, outcomes
     assert (sha256(site.path("one")), source.read_bytes) == (sha256(site.directory / "source"), 0)
 
 
@@ -286,13 +291,13 @@ async def test_file_with_wrong_sha256_is_refused(site: RelaySite) -> None:
     path = write_sample_file(site.directory / "source", 3_000_000)
     push = Push(path=str(site.path("one")), sha256="0" * 64, size_bytes=3_000_000)
 
-    async def open_source() -> Source:
+    async def open_source() -> PushSource:
         return FileSource(path)
 
     transfers = site.transfers()
     outcome = await transfers.bring("one", push, open_source, lambda done, total: None)
     await transfers.close()
-    assert outcome.ended is Ended.FAILED and sha256(path) in outcome.detail
+    assert outcome.result is ActionResult.FAILED and sha256(path) in outcome.detail
     for part in site.path("one").parent.glob("*.part.*"):
         part.unlink()  # left for another attempt to resume from
 
@@ -300,7 +305,7 @@ async def test_file_with_wrong_sha256_is_refused(site: RelaySite) -> None:
 async def test_without_links_each_host_gets_file_from_laptop(site: RelaySite) -> None:
     source = CountingSource(write_sample_file(site.directory / "source", 5_000_000))
     outcomes = await site.bring(site.transfers(relay=Relay(packing=Packing.GZIP)), source)
-    assert {outcome.ended for outcome in outcomes.values()} == {Ended.DONE}
+    assert {outcome.result for outcome in outcomes.values()} == {ActionResult.DONE}
     assert all_hosts_have(site, site.directory / "source")
     assert source.read_bytes == 3 * source.size_bytes
 
@@ -312,7 +317,7 @@ async def test_nothing_is_relayed_to_host_with_unexpected_key(site: RelaySite) -
         link.model_copy(update={"host_key": wrong_key}) if link.taker == "three" else link for link in site.links
     )
     outcomes = await site.bring(site.transfers(relay=Relay(packing=Packing.ZSTD, links=links)), FileSource(path))
-    assert {outcome.ended for outcome in outcomes.values()} == {Ended.DONE}
+    assert {outcome.result for outcome in outcomes.values()} == {ActionResult.DONE}
     assert all_hosts_have(site, path)
     assert any("three" in note and "erification failed" in note for note in site.notes), site.notes
 
@@ -324,7 +329,7 @@ async def test_receiver_that_cannot_listen_reports_its_own_reason(site: RelaySit
         link.model_copy(update={"keys": "/dev/null/x"}) if link.taker == "two" else link for link in site.links
     )
     outcomes = await site.bring(site.transfers(relay=Relay(packing=Packing.GZIP, links=links)), FileSource(path))
-    assert {outcome.ended for outcome in outcomes.values()} == {Ended.DONE}
+    assert {outcome.result for outcome in outcomes.values()} == {ActionResult.DONE}
     assert all_hosts_have(site, path)
     assert any("to two: two is not ready: " in note and "cannot add a line" in note for note in site.notes), site.notes
     assert not any("Permission denied" in note for note in site.notes), site.notes
@@ -341,7 +346,7 @@ async def test_slow_host_does_not_delay_others(site: RelaySite, monkeypatch: pyt
 
     source = CountingSource(path, 10_000_000, suspend_reader)
     outcomes = await site.bring(site.transfers(limit=2_000_000), source)
-    assert {outcome.ended for outcome in outcomes.values()} == {Ended.DONE}
+    assert {outcome.result for outcome in outcomes.values()} == {ActionResult.DONE}
     assert all_hosts_have(site, path)
     assert site.notes == ["two is slow, and no longer sends to others"]
     assert source.read_bytes == source.size_bytes, "the rest came from a master"
@@ -356,16 +361,16 @@ async def test_hanging_sender_is_replaced(site: RelaySite, monkeypatch: pytest.M
     links = tuple(dead if (link.giver, link.taker) == ("one", "two") else link for link in site.links)
     outcomes = await site.bring(site.transfers(relay=Relay(packing=Packing.ZSTD, links=links)), FileSource(path))
     listening.close()
-    assert {outcome.ended for outcome in outcomes.values()} == {Ended.DONE}
+    assert {outcome.result for outcome in outcomes.values()} == {ActionResult.DONE}
     assert all_hosts_have(site, path)
     assert any(note == "one cannot send it to two: no data for 6 s" for note in site.notes), site.notes
 
 
 async def test_interrupted_transfer_resends_little(site: RelaySite) -> None:
     path = write_sample_file(site.directory / "source", 40_000_000)
-    source = CountingSource(path, 20_000_000, site.servers["one"].cut)
+    source = CountingSource(path, 20_000_000, site.servers["one"].kill_sessions)
     outcomes = await site.bring(site.transfers(limit=4_000_000), source)
-    assert {outcome.ended for outcome in outcomes.values()} == {Ended.DONE}
+    assert {outcome.result for outcome in outcomes.values()} == {ActionResult.DONE}
     assert all_hosts_have(site, path)
     assert source.read_bytes <= 1.15 * source.size_bytes  # includes bytes compressed ahead or lost in flight
 
@@ -379,16 +384,16 @@ async def test_dead_host_in_the_middle_does_not_stop_others(site: RelaySite) -> 
 
     outcomes = await site.bring(site.transfers(limit=4_000_000), CountingSource(path, 15_000_000, die))
     site.servers["two"].start()
-    assert {name: outcome.ended for name, outcome in outcomes.items()} == {
-        "one": Ended.DONE,
-        "two": Ended.LOST,
-        "three": Ended.DONE,
+    assert {name: outcome.result for name, outcome in outcomes.items()} == {
+        "one": ActionResult.DONE,
+        "two": ActionResult.LOST,
+        "three": ActionResult.DONE,
     }
     assert sha256(site.path("one")) == sha256(site.path("three")) == sha256(path)
     await asyncio.sleep(1)
     await site.settle("2-bbbb")
     outcomes = await site.bring(site.transfers("2-bbbb"), FileSource(path))
-    assert {outcome.ended for outcome in outcomes.values()} == {Ended.DONE}
+    assert {outcome.result for outcome in outcomes.values()} == {ActionResult.DONE}
     assert all_hosts_have(site, path)
 
 
@@ -402,7 +407,7 @@ async def test_byte_changed_on_one_host_does_not_reach_the_next(site: RelaySite)
                 file.write(b"?!")
 
     outcomes = await site.bring(site.transfers(limit=4_000_000), CountingSource(path, 20_000_000, flip))
-    assert {outcome.ended for outcome in outcomes.values()} == {Ended.DONE}
+    assert {outcome.result for outcome in outcomes.values()} == {ActionResult.DONE}
     # The checksum covers the stream. The barrier hashes the file on disk again after the final rename.
     assert sha256(site.path("one")) == sha256(site.path("three")) == sha256(path)
 
@@ -415,14 +420,16 @@ async def test_dead_laptop_leaves_no_key_and_no_process(site: RelaySite) -> None
         await asyncio.sleep(0.1)
     assert all(b"orchestrator" not in site.keys(name) for name in NAMES), "keys are authorized only while connecting"
     for name in NAMES:
-        site.servers[name].cut()
+        site.servers[name].kill_sessions()
     task.cancel()
     await asyncio.gather(task, return_exceptions=True)
     # Processes that have lost their laptop exit on their own.
     await until(lambda: not transfer_processes(f"orchestrator-{RUN}", str(site.directory)))
     await site.settle("2-bbbb")
     source = CountingSource(path)
-    assert {outcome.ended for outcome in (await site.bring(site.transfers("2-bbbb"), source)).values()} == {Ended.DONE}
+    assert {outcome.result for outcome in (await site.bring(site.transfers("2-bbbb"), source)).values()} == {
+        ActionResult.DONE
+    }
     assert all_hosts_have(site, path)
     assert 0 < source.read_bytes < source.size_bytes
 
@@ -430,7 +437,7 @@ async def test_dead_laptop_leaves_no_key_and_no_process(site: RelaySite) -> None
 async def test_settle_removes_leftovers_of_crash(site: RelaySite) -> None:
     run = site.directory / "one" / run_of("one")
     pipes = Path(f"/run/orchestrator-{run.name}.1-aaaa-7")
-    keys = site.servers["one"].folder / "authorized_keys"
+    keys = site.servers["one"].directory / "authorized_keys"
     before = keys.read_bytes()
     keys.write_bytes(
         before + f'restrict,command="exec cat >/run/x" ssh-ed25519 AAAA orchestrator-{run.name}\n'.encode()

@@ -16,8 +16,8 @@ from pathlib import Path
 import pytest
 
 from orchestrator.adapters.source import BytesSource, FileSource, RemoteSource
-from orchestrator.core.model.outcome import ActState, Command, Ended, Failure, Output
-from orchestrator.ports import HostError, Remote
+from orchestrator.core.model.outcome import ActionResult, ActionState, Command, Failure, Output
+from orchestrator.ports import HostReadError, Remote
 from tests.integration.ssh.conftest import Site
 from tests.integration.ssh.waiting import until
 from tests.support import builders
@@ -65,51 +65,51 @@ def write_newer_attempt(site: Site, attempt: str) -> None:
 
 @pytest.mark.parametrize("code", [0, 1, 3, 255])
 async def test_probe_returns_exit_status_and_output(remote: Remote, code: int) -> None:
-    output = await remote.look(script(f"echo out; echo err >&2; exit {code}"))
+    output = await remote.query(script(f"echo out; echo err >&2; exit {code}"))
     assert (output.exit_code, output.stdout, output.stderr) == (code, b"out\n", b"err\n")
 
 
 async def test_missing_executable_exits_127(remote: Remote) -> None:
-    assert (await remote.look(Command(("no-such-program",)))).exit_code == 127
+    assert (await remote.query(Command(("no-such-program",)))).exit_code == 127
 
 
 async def test_process_killed_by_signal_exits_as_in_shell(remote: Remote) -> None:
-    assert (await remote.look(script("kill -9 $$"))).exit_code == 137
+    assert (await remote.query(script("kill -9 $$"))).exit_code == 137
 
 
 async def test_argv_arrives_unchanged(remote: Remote) -> None:
-    output = await remote.look(Command(("printf", "%s\\0", *SPECIAL_WORDS)))
+    output = await remote.query(Command(("printf", "%s\\0", *SPECIAL_WORDS)))
     assert output.text.split("\0")[:-1] == list(SPECIAL_WORDS)
 
 
 async def test_script_arguments_arrive_unchanged(remote: Remote) -> None:
-    output = await remote.look(script("printf '%s\\0' \"$@\"", *SPECIAL_WORDS))
+    output = await remote.query(script("printf '%s\\0' \"$@\"", *SPECIAL_WORDS))
     assert output.text.split("\0")[:-1] == list(SPECIAL_WORDS)
 
 
 async def test_script_cannot_read_its_own_text_from_stdin(remote: Remote) -> None:
     long = "# more than a shell reads at once\n" * 3000
-    output = await remote.look(script(f"cat; echo one\n{long}cat; echo two # the end"))
+    output = await remote.query(script(f"cat; echo one\n{long}cat; echo two # the end"))
     assert output.stdout == b"one\ntwo\n"
 
 
 async def test_command_has_empty_stdin(remote: Remote) -> None:
-    assert (await remote.look(Command(("cat",), timeout_s=5))).stdout == b""
+    assert (await remote.query(Command(("cat",), timeout_s=5))).stdout == b""
 
 
 async def test_large_output_arrives_complete(remote: Remote) -> None:
-    output = await remote.look(replace(script("head -c 20000000 /dev/zero | tr '\\0' x"), file_bytes=20_000_000))
+    output = await remote.query(replace(script("head -c 20000000 /dev/zero | tr '\\0' x"), file_bytes=20_000_000))
     assert output.stdout == b"x" * 20_000_000
 
 
 async def test_binary_output_arrives_unchanged(remote: Remote) -> None:
-    output = await remote.look(script("printf '\\377\\000\\001'"))
+    output = await remote.query(script("printf '\\377\\000\\001'"))
     assert output.stdout == b"\xff\x00\x01"
 
 
 async def test_timed_out_probe_is_killed_on_host(remote: Remote, site: Site) -> None:
     alive = site.directory / "alive"
-    output = await remote.look(script('while :; do date >"$1"; sleep 0.1; done', str(alive), timeout_s=3))
+    output = await remote.query(script('while :; do date >"$1"; sleep 0.1; done', str(alive), timeout_s=3))
     assert (output.exit_code, output.failure) == (None, Failure.TIMEOUT)
     assert "test.sh" in output.detail and "3 s" in output.detail
     assert alive.exists(), "the probe ran"
@@ -118,7 +118,7 @@ async def test_timed_out_probe_is_killed_on_host(remote: Remote, site: Site) -> 
 
 async def test_probe_is_retried_after_lost_connection(remote: Remote, site: Site) -> None:
     calls = site.directory / "asked"
-    task = asyncio.create_task(remote.look(script('echo >>"$1"; sleep 1; echo answer', str(calls))))
+    task = asyncio.create_task(remote.query(script('echo >>"$1"; sleep 1; echo answer', str(calls))))
     await until(calls.exists)
     assert site.drop_connections() > 0
     assert (await task).stdout == b"answer\n"
@@ -126,7 +126,7 @@ async def test_probe_is_retried_after_lost_connection(remote: Remote, site: Site
 
 
 async def test_concurrent_probes_get_their_own_output(remote: Remote) -> None:
-    outputs = await asyncio.gather(*(remote.look(script(f"sleep 0.05; echo {n}")) for n in range(30)))
+    outputs = await asyncio.gather(*(remote.query(script(f"sleep 0.05; echo {n}")) for n in range(30)))
     assert [output.text for output in outputs] == [f"{n}\n" for n in range(30)]
 
 
@@ -135,22 +135,22 @@ async def test_concurrent_probes_get_their_own_output(remote: Remote) -> None:
 
 async def test_action_returns_exit_code_and_log(remote: Remote) -> None:
     await remote.settle("run", FIRST, 5)
-    done = await remote.act("stop.good", FIRST, script('echo "$STEP $ATTEMPT $RUN"; echo oops >&2'))
-    assert (done.ended, done.exit_code, done.log) == (Ended.DONE, 0, f"stop.good {FIRST} run\noops\n")
-    failed = await remote.act("stop.bad", FIRST, script("echo why; exit 9"))
-    assert (failed.ended, failed.exit_code, failed.log) == (Ended.FAILED, 9, "why\n")
+    done = await remote.run_action("stop.good", FIRST, script('echo "$STEP $ATTEMPT $RUN"; echo oops >&2'))
+    assert (done.result, done.exit_code, done.log) == (ActionResult.DONE, 0, f"stop.good {FIRST} run\noops\n")
+    failed = await remote.run_action("stop.bad", FIRST, script("echo why; exit 9"))
+    assert (failed.result, failed.exit_code, failed.log) == (ActionResult.FAILED, 9, "why\n")
 
 
 async def test_action_has_default_umask(remote: Remote) -> None:
     await remote.settle("run", FIRST, 5)
-    outcome = await remote.act("volumes.hook", FIRST, Command(("sh", "-c", "umask")))
+    outcome = await remote.run_action("volumes.hook", FIRST, Command(("sh", "-c", "umask")))
     assert outcome.log == "0022\n"
 
 
 async def test_action_argv_arrives_unchanged(remote: Remote) -> None:
     await remote.settle("run", FIRST, 5)
-    program = await remote.act("stop.argv", FIRST, Command(("printf", "%s|", *SPECIAL_WORDS)))
-    text = await remote.act("stop.script", FIRST, script("printf '%s|' \"$@\"; cat", *SPECIAL_WORDS))
+    program = await remote.run_action("stop.argv", FIRST, Command(("printf", "%s|", *SPECIAL_WORDS)))
+    text = await remote.run_action("stop.script", FIRST, script("printf '%s|' \"$@\"; cat", *SPECIAL_WORDS))
     assert program.log == text.log == "".join(f"{word}|" for word in SPECIAL_WORDS)
 
 
@@ -158,71 +158,75 @@ async def test_action_requested_many_times_runs_once(remote: Remote, site: Site)
     await remote.settle("run", FIRST, 5)
     ran = site.directory / "ran"
     once = script('echo >>"$1"; sleep 0.5; exit 4', str(ran))
-    outcomes = await asyncio.gather(*(remote.act("stop.once", FIRST, once) for _ in range(5)))
-    assert {(outcome.ended, outcome.exit_code) for outcome in outcomes} == {(Ended.FAILED, 4)}
-    assert (await remote.act("stop.once", FIRST, once)).exit_code == 4
+    outcomes = await asyncio.gather(*(remote.run_action("stop.once", FIRST, once) for _ in range(5)))
+    assert {(outcome.result, outcome.exit_code) for outcome in outcomes} == {(ActionResult.FAILED, 4)}
+    assert (await remote.run_action("stop.once", FIRST, once)).exit_code == 4
     assert line_count(ran) == 1
 
 
 async def test_action_survives_lost_connection(remote: Remote, site: Site) -> None:
     await remote.settle("run", FIRST, 5)
     ran = site.directory / "ran"
-    task = asyncio.create_task(remote.act("stop.cut", FIRST, script('echo >>"$1"; sleep 2; echo >>"$1"', str(ran))))
+    task = asyncio.create_task(
+        remote.run_action("stop.cut", FIRST, script('echo >>"$1"; sleep 2; echo >>"$1"', str(ran)))
+    )
     await until(ran.exists)
     assert site.drop_connections() > 0
     await asyncio.sleep(0.7)
     site.drop_connections()
-    assert (await task).ended is Ended.DONE
+    assert (await task).result is ActionResult.DONE
     assert line_count(ran) == 2
 
 
 async def test_action_longer_than_join_timeout_is_awaited(remote: Remote) -> None:
     await remote.settle("run", FIRST, 5)
-    outcome = await remote.act("stop.slow", FIRST, script("sleep 1.5; echo end"))
-    assert (outcome.ended, outcome.log) == (Ended.DONE, "end\n")
+    outcome = await remote.run_action("stop.slow", FIRST, script("sleep 1.5; echo end"))
+    assert (outcome.result, outcome.log) == (ActionResult.DONE, "end\n")
 
 
 async def test_timed_out_action_is_killed(remote: Remote) -> None:
     await remote.settle("run", FIRST, 5)
-    outcome = await remote.act("stop.hang", FIRST, script("sleep 60", timeout_s=1))
-    assert (outcome.ended, outcome.exit_code) == (Ended.FAILED, 124)
+    outcome = await remote.run_action("stop.hang", FIRST, script("sleep 60", timeout_s=1))
+    assert (outcome.result, outcome.exit_code) == (ActionResult.FAILED, 124)
     assert "timed out" in outcome.detail
 
 
 async def test_only_tail_of_long_log_is_returned(remote: Remote) -> None:
     await remote.settle("run", FIRST, 5)
-    outcome = await remote.act("stop.chat", FIRST, script("seq 100000; echo log; echo ended 7"))
-    assert outcome.ended is Ended.DONE
+    outcome = await remote.run_action("stop.chat", FIRST, script("seq 100000; echo log; echo ended 7"))
+    assert outcome.result is ActionResult.DONE
     assert outcome.log.endswith("\n100000\nlog\nended 7\n")
     assert len(outcome.log) <= 4096
 
 
 async def test_killed_action_is_reported_as_died(remote: Remote, site: Site) -> None:
     await remote.settle("run", FIRST, 5)
-    assert (await remote.act("stop.good", FIRST, script("true"))).ended is Ended.DONE
+    assert (await remote.run_action("stop.good", FIRST, script("true"))).result is ActionResult.DONE
     ran = site.directory / "ran"
-    task = asyncio.create_task(remote.act("stop.died", FIRST, script('echo >>"$1"; sleep 3; echo >>"$1"', str(ran))))
+    task = asyncio.create_task(
+        remote.run_action("stop.died", FIRST, script('echo >>"$1"; sleep 3; echo >>"$1"', str(ran)))
+    )
     await until(ran.exists)
     site.kill_wrapper("stop.died", FIRST)
-    assert (await task).ended is Ended.DIED
+    assert (await task).result is ActionResult.DIED
     assert line_count(ran) == 2, "the wrapper's child kept running"
     records = {record.step: record for record in (await remote.settle("run", SECOND, 5)).records}
-    assert records["stop.died"].state is ActState.DIED
-    assert (records["stop.good"].state, records["stop.good"].exit_code) == (ActState.ENDED, 0)
+    assert records["stop.died"].state is ActionState.DIED
+    assert (records["stop.good"].state, records["stop.good"].exit_code) == (ActionState.ENDED, 0)
 
 
 async def test_dead_action_runs_again_only_in_later_attempt(remote: Remote, site: Site) -> None:
     await remote.settle("run", FIRST, 5)
     ran = site.directory / "ran"
     once = script('echo >>"$1"; sleep 1', str(ran))
-    task = asyncio.create_task(remote.act("stop.died", FIRST, once))
+    task = asyncio.create_task(remote.run_action("stop.died", FIRST, once))
     await until(ran.exists)
     site.kill_wrapper("stop.died", FIRST)
-    assert (await task).ended is Ended.DIED
-    assert (await remote.act("stop.died", FIRST, once)).ended is Ended.DIED
+    assert (await task).result is ActionResult.DIED
+    assert (await remote.run_action("stop.died", FIRST, once)).result is ActionResult.DIED
     assert line_count(ran) == 1
     await remote.settle("run", SECOND, 5)
-    assert (await remote.act("stop.died", SECOND, once)).ended is Ended.DONE
+    assert (await remote.run_action("stop.died", SECOND, once)).result is ActionResult.DONE
     assert line_count(ran) == 2
 
 
@@ -231,10 +235,10 @@ async def test_daemon_holds_lock_unless_action_declares_it(remote: Remote, site:
     daemon = 'sleep 60 & echo "$!" >"$1"'
     detached_pid, attached_pid = site.directory / "let-go", site.directory / "kept"
     assert (
-        await remote.act("start.a", FIRST, script(daemon, str(detached_pid), leaves_daemon=True))
-    ).ended is Ended.DONE
+        await remote.run_action("start.a", FIRST, script(daemon, str(detached_pid), leaves_daemon=True))
+    ).result is ActionResult.DONE
     assert (await remote.settle("run", FIRST, 30)).ok  # the wrapper holds the lock until its marker is on the disk
-    assert (await remote.act("start.b", FIRST, script(daemon, str(attached_pid)))).ended is Ended.DONE
+    assert (await remote.run_action("start.b", FIRST, script(daemon, str(attached_pid)))).result is ActionResult.DONE
     busy = await remote.settle("run", FIRST, 1)
     assert busy.busy_with and not busy.ok
     for pid in (detached_pid, attached_pid):
@@ -247,15 +251,15 @@ async def test_batched_actions_run_in_order_until_one_fails(remote: Remote, site
     note = 'echo "$STEP" >>"$1"; echo "$STEP"; sleep 0.6'
     endings = {"a": "true", "b": "exit 7", "c": "true"}
     actions = [(f"stop.{name}", script(f"{note}; {ending}", str(ran))) for name, ending in endings.items()]
-    both_results = await asyncio.gather(remote.acts(FIRST, actions), remote.acts(FIRST, actions))
+    both_results = await asyncio.gather(remote.run_actions(FIRST, actions), remote.run_actions(FIRST, actions))
     for outcomes in both_results:
-        assert [(outcome.ended, outcome.exit_code, outcome.log) for outcome in outcomes] == [
-            (Ended.DONE, 0, "stop.a\n"),
-            (Ended.FAILED, 7, "stop.b\n"),
+        assert [(outcome.result, outcome.exit_code, outcome.log) for outcome in outcomes] == [
+            (ActionResult.DONE, 0, "stop.a\n"),
+            (ActionResult.FAILED, 7, "stop.b\n"),
         ]
     assert ran.read_text() == "stop.a\nstop.b\n"
     records = {record.step: record.state for record in (await remote.settle("run", SECOND, 5)).records}
-    assert records == {"stop.a": ActState.ENDED, "stop.b": ActState.ENDED, "stop.c": ActState.WAITING}
+    assert records == {"stop.a": ActionState.ENDED, "stop.b": ActionState.ENDED, "stop.c": ActionState.WAITING}
 
 
 async def test_probe_runs_only_after_successful_actions(remote: Remote, site: Site) -> None:
@@ -263,25 +267,25 @@ async def test_probe_runs_only_after_successful_actions(remote: Remote, site: Si
     ran = site.directory / "ran"
     actions = [(f"stop.{name}", script('echo "$STEP" >>"$1"; echo looked', str(ran))) for name in "ab"]
     probe = script('cat "$1"; shift; printf "%s|" "$@"; echo why >&2; exit 3', str(ran), *SPECIAL_WORDS)
-    outcomes = await remote.acts(FIRST, actions, probe)
-    assert [(outcome.ended, outcome.log) for outcome in outcomes] == [(Ended.DONE, "looked\n")] * 2
-    assert outcomes[0].seen is None and outcomes[1].seen
-    assert (outcomes[1].seen.exit_code, outcomes[1].seen.stderr) == (3, b"why\n")
-    assert outcomes[1].seen.text == "stop.a\nstop.b\n" + "".join(f"{word}|" for word in SPECIAL_WORDS)
-    (failed,) = await remote.acts(FIRST, [("stop.c", script("exit 1"))], probe)
-    assert failed.ended is Ended.FAILED and failed.seen is None
-    (done,) = await remote.acts(FIRST, [("stop.d", script("true"))], Command(("test", "-e", str(ran))))
-    assert done.seen == Output(0)
+    outcomes = await remote.run_actions(FIRST, actions, probe)
+    assert [(outcome.result, outcome.log) for outcome in outcomes] == [(ActionResult.DONE, "looked\n")] * 2
+    assert outcomes[0].query_output is None and outcomes[1].query_output
+    assert (outcomes[1].query_output.exit_code, outcomes[1].query_output.stderr) == (3, b"why\n")
+    assert outcomes[1].query_output.text == "stop.a\nstop.b\n" + "".join(f"{word}|" for word in SPECIAL_WORDS)
+    (failed,) = await remote.run_actions(FIRST, [("stop.c", script("exit 1"))], probe)
+    assert failed.result is ActionResult.FAILED and failed.query_output is None
+    (done,) = await remote.run_actions(FIRST, [("stop.d", script("true"))], Command(("test", "-e", str(ran))))
+    assert done.query_output == Output(0)
 
 
 async def test_batched_actions_survive_lost_connection(remote: Remote, site: Site) -> None:
     await remote.settle("run", FIRST, 5)
     ran = site.directory / "ran"
     actions = [(f"stop.{name}", script('echo "$STEP" >>"$1"; sleep 0.7', str(ran))) for name in "abc"]
-    task = asyncio.create_task(remote.acts(FIRST, actions))
+    task = asyncio.create_task(remote.run_actions(FIRST, actions))
     await until(ran.exists)
     assert site.drop_connections() > 0
-    assert [outcome.ended for outcome in await task] == [Ended.DONE] * 3
+    assert [outcome.result for outcome in await task] == [ActionResult.DONE] * 3
     assert ran.read_text() == "stop.a\nstop.b\nstop.c\n"
 
 
@@ -289,11 +293,11 @@ async def test_actions_after_killed_action_do_not_run(remote: Remote, site: Site
     await remote.settle("run", FIRST, 5)
     ran = site.directory / "ran"
     actions = [(f"stop.{name}", script('echo "$STEP" >>"$1"; sleep 1', str(ran))) for name in "ab"]
-    task = asyncio.create_task(remote.acts(FIRST, actions))
+    task = asyncio.create_task(remote.run_actions(FIRST, actions))
     await until(ran.exists)
     site.kill_wrapper("stop.a", FIRST)
-    assert [outcome.ended for outcome in await task] == [Ended.DIED]
-    assert [outcome.ended for outcome in await remote.acts(FIRST, actions)] == [Ended.DIED]
+    assert [outcome.result for outcome in await task] == [ActionResult.DIED]
+    assert [outcome.result for outcome in await remote.run_actions(FIRST, actions)] == [ActionResult.DIED]
     assert ran.read_text() == "stop.a\n"
 
 
@@ -301,10 +305,10 @@ async def test_new_attempt_fences_actions_that_have_not_started(remote: Remote, 
     await remote.settle("run", FIRST, 5)
     ran = site.directory / "ran"
     actions = [(f"stop.{name}", script('echo "$STEP" >>"$1"; sleep 1', str(ran))) for name in "ab"]
-    task = asyncio.create_task(remote.acts(FIRST, actions))
+    task = asyncio.create_task(remote.run_actions(FIRST, actions))
     await until(ran.exists)
     write_newer_attempt(site, SECOND)
-    assert (await task)[-1].ended is Ended.FENCED
+    assert (await task)[-1].result is ActionResult.FENCED
     await until((site.state / "run/steps/stop.a" / FIRST / "exit").exists)
     await asyncio.sleep(0.3)
     assert ran.read_text() == "stop.a\n"
@@ -312,14 +316,14 @@ async def test_new_attempt_fences_actions_that_have_not_started(remote: Remote, 
 
 async def test_action_without_settle_raises(remote: Remote) -> None:
     with pytest.raises(RuntimeError, match="settle"):
-        await remote.act("stop.x", FIRST, script("true"))
+        await remote.run_action("stop.x", FIRST, script("true"))
 
 
 async def test_action_that_cannot_be_recorded_does_not_run(remote: Remote, site: Site) -> None:
     await remote.settle("run", FIRST, 5)
     (site.state / "run" / "steps" / "stop.x").write_text("in the way")
-    outcome = await remote.act("stop.x", FIRST, script("true"))
-    assert outcome.ended is Ended.FAILED
+    outcome = await remote.run_action("stop.x", FIRST, script("true"))
+    assert outcome.result is ActionResult.FAILED
     assert "stop.x" in outcome.detail
 
 
@@ -330,7 +334,7 @@ async def test_settle_waits_for_action_of_vanished_laptop(remote: Remote, site: 
     await remote.settle("run", FIRST, 5)
     release = site.directory / "free"
     wait = script('until [ -e "$1" ]; do sleep 0.05; done; exit 6', str(release), timeout_s=60)
-    task = asyncio.create_task(remote.act("stop.slow", FIRST, wait))
+    task = asyncio.create_task(remote.run_action("stop.slow", FIRST, wait))
     await until(started(site, "stop.slow", FIRST))
     task.cancel()
     other = await site.connect()
@@ -342,7 +346,9 @@ async def test_settle_waits_for_action_of_vanished_laptop(remote: Remote, site: 
     release.touch()
     settled = await settling
     assert settled.ok
-    assert [(record.attempt, record.state, record.exit_code) for record in settled.records] == [(1, ActState.ENDED, 6)]
+    assert [(record.attempt, record.state, record.exit_code) for record in settled.records] == [
+        (1, ActionState.ENDED, 6)
+    ]
 
 
 async def test_older_attempt_is_fenced(remote: Remote, site: Site) -> None:
@@ -350,12 +356,12 @@ async def test_older_attempt_is_fenced(remote: Remote, site: Site) -> None:
     other = await site.connect()
     assert (await other.settle("run", SECOND, 5)).ok
     ran = site.directory / "ran"
-    outcome = await remote.act("stop.late", FIRST, script('echo >>"$1"', str(ran)))
-    assert outcome.ended is Ended.FENCED and SECOND in outcome.detail
+    outcome = await remote.run_action("stop.late", FIRST, script('echo >>"$1"', str(ran)))
+    assert outcome.result is ActionResult.FENCED and SECOND in outcome.detail
     (site.directory / "source").write_bytes(b"x" * 100)
     path = site.state / "run" / "snapshot.db"
     pushed = await remote.push(FileSource(site.directory / "source"), str(path), "", FIRST)
-    assert pushed.ended is Ended.FENCED
+    assert pushed.result is ActionResult.FENCED
     assert (await remote.settle("run", FIRST, 5)).fenced_by == SECOND
     await asyncio.sleep(0.3)
     assert not ran.exists() and not path.exists()
@@ -367,7 +373,7 @@ async def test_push_is_fenced_as_first_call_after_takeover(remote: Remote, site:
     (site.directory / "source").write_bytes(b"x" * 100)
     path = site.state / "run" / "snapshot.db"
     outcome = await remote.push(FileSource(site.directory / "source"), str(path), "", FIRST)
-    assert outcome.ended is Ended.FENCED and SECOND in outcome.detail
+    assert outcome.result is ActionResult.FENCED and SECOND in outcome.detail
     assert list(path.parent.glob("snapshot.db*")) == []
 
 
@@ -375,7 +381,7 @@ async def test_push_fenced_midway_leaves_no_file(remote: Remote, site: Site) -> 
     await remote.settle("run", FIRST, 5)
     source = TriggerSource(site.directory / "source", 4_000_000, lambda: write_newer_attempt(site, SECOND))
     path = site.state / "run" / "snapshot.db"
-    assert (await remote.push(source, str(path), "", FIRST)).ended is Ended.FENCED
+    assert (await remote.push(source, str(path), "", FIRST)).result is ActionResult.FENCED
     assert not path.exists()
 
 
@@ -384,12 +390,12 @@ async def test_action_waiting_for_lock_is_fenced(remote: Remote, site: Site) -> 
     ran = site.directory / "ran"
     with (site.state / "lock").open("a") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
-        task = asyncio.create_task(remote.act("stop.wait", FIRST, script('echo >>"$1"', str(ran))))
+        task = asyncio.create_task(remote.run_action("stop.wait", FIRST, script('echo >>"$1"', str(ran))))
         await until(lambda: bool(list(site.state.glob("run/steps/stop.wait/*/run"))))
         await asyncio.sleep(0.3)
         write_newer_attempt(site, SECOND)
     outcome = await task
-    assert outcome.ended is Ended.FENCED and SECOND in outcome.detail
+    assert outcome.result is ActionResult.FENCED and SECOND in outcome.detail
     await asyncio.sleep(0.2)
     assert not ran.exists()
 
@@ -398,12 +404,12 @@ async def test_second_laptop_with_same_attempt_number_is_fenced(remote: Remote, 
     assert (await remote.settle("run", FIRST, 5)).ok
     other = await site.connect()
     assert (await other.settle("run", "1-zzzz", 5)).fenced_by == FIRST
-    assert (await other.act("stop.x", "1-zzzz", script("true"))).ended is Ended.FENCED
+    assert (await other.run_action("stop.x", "1-zzzz", script("true"))).result is ActionResult.FENCED
 
 
 async def test_settle_can_be_repeated(remote: Remote) -> None:
     assert (await remote.settle("run", FIRST, 5)).ok
-    assert (await remote.act("stop.x", FIRST, script("true"))).ended is Ended.DONE
+    assert (await remote.run_action("stop.x", FIRST, script("true"))).result is ActionResult.DONE
     again = await remote.settle("run", FIRST, 5)
     assert again.ok and len(again.records) == 1
 
@@ -462,8 +468,8 @@ async def test_heartbeat_continues_until_fenced(remote: Remote, site: Site) -> N
     write_newer_attempt(site, THIRD)
     await asyncio.sleep(0.6)
     assert await has_no_heartbeat(alive)
-    outcome = await remote.act("stop.x", FIRST, script("true"))
-    assert outcome.ended is Ended.FENCED and THIRD in outcome.detail
+    outcome = await remote.run_action("stop.x", FIRST, script("true"))
+    assert outcome.result is ActionResult.FENCED and THIRD in outcome.detail
 
 
 async def test_heartbeat_of_another_run_is_left_alone(remote: Remote, site: Site) -> None:
@@ -533,12 +539,12 @@ async def test_push_copies_file(remote: Remote, site: Site) -> None:
     (site.directory / "source").write_bytes(os.urandom(3_000_001))
     source, path, progress = FileSource(site.directory / "source"), site.state / "run" / "a b's.db", list[int]()
     outcome = await remote.push(source, str(path), "", FIRST, progress.append)
-    assert outcome.ended is Ended.DONE
+    assert outcome.result is ActionResult.DONE
     assert path.read_bytes() == (site.directory / "source").read_bytes()
     assert path.stat().st_mode & 0o777 == 0o600
     assert progress[-1] == 3_000_001 and progress == sorted(progress)
     assert part_files(path) == []
-    assert (await remote.push(source, str(path), "", FIRST, progress.append)).ended is Ended.DONE
+    assert (await remote.push(source, str(path), "", FIRST, progress.append)).result is ActionResult.DONE
     assert progress[-1] == 3_000_001, "a file that is already there is not sent again"
 
 
@@ -546,12 +552,14 @@ async def test_push_copies_file(remote: Remote, site: Site) -> None:
 async def test_push_of_text_is_verified_and_fenced(remote: Remote, site: Site, text: str) -> None:
     await remote.settle("run", FIRST, 5)
     path, source = site.state / "run" / "plan.json", BytesSource(text.encode())
-    assert (await remote.push(source, str(path), "", FIRST)).ended is Ended.DONE
+    assert (await remote.push(source, str(path), "", FIRST)).result is ActionResult.DONE
     assert path.read_text() == text and path.stat().st_mode & 0o777 == 0o600
-    assert (await remote.push(source, str(path), hashlib.sha256(b"other").hexdigest(), FIRST)).ended is Ended.FAILED
+    assert (
+        await remote.push(source, str(path), hashlib.sha256(b"other").hexdigest(), FIRST)
+    ).result is ActionResult.FAILED
     assert not path.exists() and part_files(path) == []
     await (await site.connect()).settle("run", SECOND, 5)
-    assert (await remote.push(source, str(path), "", FIRST)).ended is Ended.FENCED
+    assert (await remote.push(source, str(path), "", FIRST)).result is ActionResult.FENCED
     assert not path.exists() and part_files(path) == []
 
 
@@ -559,7 +567,7 @@ async def test_push_copies_empty_file(remote: Remote, site: Site) -> None:
     await remote.settle("run", FIRST, 5)
     (site.directory / "source").touch()
     path = site.state / "run" / "empty"
-    assert (await remote.push(FileSource(site.directory / "source"), str(path), "", FIRST)).ended is Ended.DONE
+    assert (await remote.push(FileSource(site.directory / "source"), str(path), "", FIRST)).result is ActionResult.DONE
     assert path.read_bytes() == b""
 
 
@@ -567,7 +575,7 @@ async def test_push_resumes_after_lost_connection(remote: Remote, site: Site) ->
     await remote.settle("run", FIRST, 5)
     source = TriggerSource(site.directory / "source", 12_000_000, site.drop_connections)
     path = site.state / "run" / "snapshot.db"
-    assert (await remote.push(source, str(path), "", FIRST)).ended is Ended.DONE
+    assert (await remote.push(source, str(path), "", FIRST)).result is ActionResult.DONE
     assert path.read_bytes() == (site.directory / "source").read_bytes()
     assert len(source.offsets) == 2 and source.offsets[1] > 2_000_000
     assert part_files(path) == []
@@ -583,7 +591,7 @@ async def test_later_attempt_resumes_partial_upload(remote: Remote, site: Site) 
     task.cancel()
     other = await site.connect()
     await other.settle("run", SECOND, 5)
-    assert (await other.push(source, str(path), "", SECOND)).ended is Ended.DONE
+    assert (await other.push(source, str(path), "", SECOND)).result is ActionResult.DONE
     assert path.read_bytes() == (site.directory / "source").read_bytes()
     assert source.offsets[1] > 2_000_000
     assert part_files(path) == []
@@ -599,9 +607,9 @@ async def test_stale_receiver_does_not_harm_later_push(remote: Remote, site: Sit
     other = await site.connect()
     await other.settle("run", SECOND, 5)
     (site.directory / "source").write_bytes(os.urandom(4_000_000))
-    assert (await other.push(FileSource(site.directory / "source"), str(path), "", SECOND)).ended is Ended.DONE
+    assert (await other.push(FileSource(site.directory / "source"), str(path), "", SECOND)).result is ActionResult.DONE
     release.set()
-    assert (await task).ended is Ended.FENCED
+    assert (await task).result is ActionResult.FENCED
     assert path.read_bytes() == (site.directory / "source").read_bytes()
     assert part_files(path) == []
 
@@ -611,7 +619,7 @@ async def test_damaged_partial_upload_is_sent_again(remote: Remote, site: Site) 
     path = site.state / "run" / "snapshot.db"
     path.with_name(f"{path.name}.part.1-old.1").write_bytes(b"not what was sent")
     source = TriggerSource(site.directory / "source", 1_000_000, lambda: None)
-    assert (await remote.push(source, str(path), "", FIRST)).ended is Ended.DONE
+    assert (await remote.push(source, str(path), "", FIRST)).result is ActionResult.DONE
     assert source.offsets == [0]
     assert path.read_bytes() == (site.directory / "source").read_bytes()
     assert part_files(path) == []
@@ -622,7 +630,7 @@ async def test_wrong_sha256_leaves_no_file(remote: Remote, site: Site) -> None:
     (site.directory / "source").write_bytes(b"wrong" * 1000)
     path, expected = site.state / "run" / "snapshot.db", hashlib.sha256(b"right").hexdigest()
     outcome = await remote.push(FileSource(site.directory / "source"), str(path), expected, FIRST)
-    assert outcome.ended is Ended.FAILED
+    assert outcome.result is ActionResult.FAILED
     assert hashlib.sha256(b"wrong" * 1000).hexdigest() in outcome.detail
     assert not path.exists() and part_files(path) == []
 
@@ -632,14 +640,14 @@ async def test_push_into_missing_directory_fails(remote: Remote, site: Site) -> 
     (site.directory / "source").write_bytes(b"x")
     path = site.directory / "no" / "folder" / "file"
     outcome = await remote.push(FileSource(site.directory / "source"), str(path), "", FIRST)
-    assert outcome.ended is Ended.FAILED and "folder" in outcome.detail
+    assert outcome.result is ActionResult.FAILED and "folder" in outcome.detail
 
 
 async def test_full_disk_is_reported(remote: Remote, site: Site, small_disk: Path) -> None:
     await remote.settle("run", FIRST, 5)
     (site.directory / "source").write_bytes(os.urandom(5_000_000))
     outcome = await remote.push(FileSource(site.directory / "source"), str(small_disk / "file"), "", FIRST)
-    assert outcome.ended is Ended.FAILED and "the disk is full" in outcome.detail
+    assert outcome.result is ActionResult.FAILED and "the disk is full" in outcome.detail
     assert list(small_disk.iterdir()) == [], "a running etcd may need the disk space"
 
 
@@ -651,9 +659,9 @@ async def test_disk_full_from_the_start_is_reported(site: Site, small_disk: Path
     subprocess.run(["dd", "if=/dev/zero", f"of={small_disk / 'big'}"], check=False, capture_output=True)
     (site.directory / "source").write_bytes(b"x" * 9000)
     pushed = await remote.push(FileSource(site.directory / "source"), str(small_disk / "file"), "", FIRST)
-    assert pushed.ended is Ended.FAILED and "the disk is full" in pushed.detail
-    outcome = await remote.act("keep.copy", FIRST, script("true"))
-    assert outcome.ended is Ended.FAILED and "No space left on device" in outcome.detail
+    assert pushed.result is ActionResult.FAILED and "the disk is full" in pushed.detail
+    outcome = await remote.run_action("keep.copy", FIRST, script("true"))
+    assert outcome.result is ActionResult.FAILED and "No space left on device" in outcome.detail
 
 
 async def test_action_that_fills_disk_records_its_result(site: Site, small_disk: Path) -> None:
@@ -661,8 +669,8 @@ async def test_action_that_fills_disk_records_its_result(site: Site, small_disk:
     remote = await site.connect()
     await remote.settle("run", FIRST, 5)
     fill = script('head -c 9000000 /dev/zero >"$1"; echo full; exit 5', str(small_disk / "big"))
-    outcome = await remote.act("keep.copy", FIRST, fill)
-    assert (outcome.ended, outcome.exit_code) == (Ended.FAILED, 5)
+    outcome = await remote.run_action("keep.copy", FIRST, fill)
+    assert (outcome.result, outcome.exit_code) == (ActionResult.FAILED, 5)
 
 
 async def test_action_without_space_for_its_result_is_reported_as_died(site: Site, small_disk: Path) -> None:
@@ -670,11 +678,11 @@ async def test_action_without_space_for_its_result_is_reported_as_died(site: Sit
     remote = await site.connect()
     await remote.settle("run", FIRST, 5)
     fill = script('rm -f "$STATE/$RUN/reserve"; head -c 9000000 /dev/zero >"$1"; true', str(small_disk / "big"))
-    outcome = await remote.act("keep.copy", FIRST, fill)
-    assert outcome.ended is Ended.DIED
+    outcome = await remote.run_action("keep.copy", FIRST, fill)
+    assert outcome.result is ActionResult.DIED
     (small_disk / "big").unlink()
     settled = await (await site.connect()).settle("run", SECOND, 5)
-    assert [(record.step, record.state) for record in settled.records] == [("keep.copy", ActState.DIED)]
+    assert [(record.step, record.state) for record in settled.records] == [("keep.copy", ActionState.DIED)]
 
 
 async def test_read_returns_file_content(remote: Remote, site: Site) -> None:
@@ -684,7 +692,7 @@ async def test_read_returns_file_content(remote: Remote, site: Site) -> None:
 
 
 async def test_read_of_missing_file_raises(remote: Remote, site: Site) -> None:
-    with pytest.raises(HostError, match="nothing-here"):
+    with pytest.raises(HostReadError, match="nothing-here"):
         [chunk async for chunk in remote.read(str(site.directory / "nothing-here"))]
 
 
@@ -693,7 +701,7 @@ async def test_read_raises_after_lost_connection(remote: Remote, site: Site) -> 
     reading = remote.read(str(site.directory / "big"))
     await anext(reading)
     site.drop_connections()
-    with pytest.raises(HostError, match="big"):
+    with pytest.raises(HostReadError, match="big"):
         [chunk async for chunk in reading]
 
 
@@ -706,7 +714,7 @@ async def test_push_copies_file_from_another_host(remote: Remote, site: Site) ->
     )
     path = site.state / "run" / "safety.db"
     path.with_name("safety.db.part.1-old.1").write_bytes(data[:700_000])
-    assert (await remote.push(source, str(path), "", FIRST)).ended is Ended.DONE
+    assert (await remote.push(source, str(path), "", FIRST)).result is ActionResult.DONE
     assert path.read_bytes() == data
 
 
@@ -716,7 +724,7 @@ async def test_failing_source_fails_push(remote: Remote, site: Site) -> None:
         await site.connect(), str(site.directory / "missing"), 10, builders.scripts()["observe/head.sh"]
     )
     outcome = await remote.push(source, str(site.state / "run" / "safety.db"), "0" * 64, FIRST)
-    assert outcome.ended is Ended.FAILED and "missing" in outcome.detail
+    assert outcome.result is ActionResult.FAILED and "missing" in outcome.detail
 
 
 @pytest.fixture

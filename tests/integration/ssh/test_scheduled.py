@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from orchestrator.adapters.age import read_public_keys
+from orchestrator.adapters.stores.age import read_public_keys
 from orchestrator.adapters.stores.packed import decrypt
 from tests.integration.templates.host import SHELLS, FakeHost
 from tests.integration.templates.scheduled import run, script

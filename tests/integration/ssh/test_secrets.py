@@ -10,26 +10,27 @@ from pathlib import Path
 
 import pytest
 
-from orchestrator.adapters.age import decrypt, read_recipients
 from orchestrator.adapters.clock import SystemClock
 from orchestrator.adapters.screen.reporters import QuietReporter
-from orchestrator.adapters.ssh.fleet import Fleet
+from orchestrator.adapters.ssh.pool import ConnectionPool
+from orchestrator.adapters.stores.age import decrypt, read_recipients
 from orchestrator.adapters.templates import read_templates
-from orchestrator.app import running, undo
-from orchestrator.app.cluster import Cluster
-from orchestrator.app.put_back import plan_put_back
-from orchestrator.app.secrets import keep_secrets
-from orchestrator.app.snapshot_locations import open_store
+from orchestrator.app.backups.secrets import keep_secrets
+from orchestrator.app.restore import undo
+from orchestrator.app.restore.put_back import plan_put_back
+from orchestrator.app.runs import execute
+from orchestrator.app.session.cluster import Cluster
+from orchestrator.app.sources.locations import open_store
+from orchestrator.core.backups.host_changes import FileState
+from orchestrator.core.backups.host_files import Archived
+from orchestrator.core.backups.locations import IDENTITY, parse_destination
 from orchestrator.core.inventory.declared import Paths
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.scripts import Scripts
-from orchestrator.core.snapshots.host_changes import FileState
-from orchestrator.core.snapshots.host_files import Archived
-from orchestrator.core.snapshots.locations import IDENTITY, parse_destination
 from orchestrator.distros import KUBLR
 from orchestrator.errors import HaltedError, RefusedError, UsageError
-from orchestrator.etcd.frozen import canonical_json
+from orchestrator.frozen import canonical_json
 from tests.integration.ssh.conftest import host, inventory
 from tests.integration.ssh.sshd import Sshd
 from tests.integration.templates.host import tree
@@ -62,7 +63,7 @@ def declared(sshd: Sshd, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Inv
 
 @asynccontextmanager
 async def open_cluster(declared: Inventory) -> AsyncIterator[Cluster]:
-    async with Fleet(declared, read_templates(), None) as pool:
+    async with ConnectionPool(declared, read_templates(), None) as pool:
         hosts = await pool.open(MASTERS)
         yield Cluster(declared, KUBLR, Scripts(read_templates()), hosts, SystemClock(), QuietReporter())
 
@@ -128,7 +129,7 @@ async def test_put_back_recreates_deleted_files(declared: Inventory, archive: st
         assert {state for states in planned.states.values() for state in states.values()} == {FileState.MISSING}
         assert planned.plan is not None
         assert "SECRET" not in canonical_json(planned.plan)
-        result = await running.run_plan(cluster, planned.plan)
+        result = await execute.run_plan(cluster, planned.plan)
         assert result.error is None
         assert [file_listing(tmp_path / name / "etc") for name in MASTERS] == before
         assert (await plan_put_back(cluster, archive, INVENTORY)).plan is None
@@ -152,9 +153,9 @@ async def test_run_with_failed_master_can_be_resumed_and_rolled_back(
         planned = await plan_put_back(cluster, archive, INVENTORY)
         assert planned.plan is not None
         with pytest.raises(HaltedError, match=r"commit\.files/master-2: failed"):
-            await running.run_plan(cluster, planned.plan)
+            await execute.run_plan(cluster, planned.plan)
         (tmp_path / "master-2/etc").unlink()
-        await running.resume(cluster, None, confirm=_fail_on_confirm)
+        await execute.resume(cluster, None, confirm=_fail_on_confirm)
         assert key.read_text() == "SECRET of all"
         assert file_listing(tmp_path / "master-2/etc") == lost
         undo_plan = await undo.plan_undo(cluster, "rollback", None)
@@ -170,7 +171,7 @@ async def test_finished_run_cannot_be_undone(declared: Inventory, archive: str, 
     async with open_cluster(declared) as cluster:
         planned = await plan_put_back(cluster, archive, INVENTORY)
         assert planned.plan is not None
-        await running.run_plan(cluster, planned.plan)
+        await execute.run_plan(cluster, planned.plan)
         await undo.carry_out(await undo.plan_undo(cluster, "finish", planned.plan.run))
         with pytest.raises(RefusedError, match="is finished: its old files on master-1 are deleted"):
             await undo.plan_undo(cluster, "rollback", planned.plan.run)

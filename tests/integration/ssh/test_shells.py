@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from orchestrator.adapters.ssh.fleet import Fleet
-from tests.integration.ssh.conftest import HASTE, TEXTS, host, inventory, use_every_verb
+from orchestrator.adapters.ssh.pool import ConnectionPool
+from tests.integration.ssh.conftest import SHORT_TIMEOUTS, TEXTS, check_every_operation, host, inventory
 from tests.integration.ssh.sshd import Sshd, add_user, remove_user
 
 pytestmark = pytest.mark.e2e
@@ -30,7 +30,7 @@ def server(public_directory: Path) -> Iterator[Sshd]:
     new_server = Sshd.make(public_directory / "shells")
     for shell, file in SHELLS.items():
         add_user(login_of(shell), "throw-away", "{name} ALL=(ALL) NOPASSWD: ALL\n", shutil.which(shell) or shell)
-        path = new_server.folder / file
+        path = new_server.directory / file
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_text(GREETING)
     yield new_server
@@ -42,5 +42,5 @@ def server(public_directory: Path) -> Iterator[Sshd]:
 @pytest.mark.parametrize("shell", SHELLS)
 async def test_every_operation_works_through_any_login_shell(server: Sshd, shell: str, tmp_path: Path) -> None:
     declared = host(server, user=login_of(shell), state=tmp_path / "state")
-    async with Fleet(inventory(declared), TEXTS, None, patience=HASTE) as pool:
-        await use_every_verb((await pool.open(["master-1"])).remotes["master-1"], tmp_path)
+    async with ConnectionPool(inventory(declared), TEXTS, None, patience=SHORT_TIMEOUTS) as pool:
+        await check_every_operation((await pool.open(["master-1"])).remotes["master-1"], tmp_path)

@@ -11,11 +11,11 @@ from pathlib import Path
 
 import pytest
 
-from orchestrator.adapters.ssh.fleet import Fleet
+from orchestrator.adapters.ssh.pool import ConnectionPool
 from orchestrator.core.inventory.declared import Sudo
 from orchestrator.core.model.outcome import Command, Failure, Output
 from orchestrator.ports import Remote
-from tests.integration.ssh.conftest import HASTE, TEXTS, host, inventory, use_every_verb
+from tests.integration.ssh.conftest import SHORT_TIMEOUTS, TEXTS, check_every_operation, host, inventory
 from tests.integration.ssh.sshd import Sshd, add_user, remove_user
 from tests.support.logins import log_in_all
 
@@ -59,13 +59,13 @@ async def login(
         return password or ""
 
     declared = host(sshd, user=user, sudo=sudo, state=state)
-    async with Fleet(inventory(declared), TEXTS, ask if password else None, patience=HASTE) as pool:
+    async with ConnectionPool(inventory(declared), TEXTS, ask if password else None, patience=SHORT_TIMEOUTS) as pool:
         yield (await log_in_all(pool, ["master-1"]))["master-1"], asked
 
 
 async def whoami(remote: Remote | Output, *, as_root: bool = True) -> str:
     assert not isinstance(remote, Output), remote.detail
-    return (await remote.look(Command(("id", "-un"), as_root=as_root))).text.strip()
+    return (await remote.query(Command(("id", "-un"), as_root=as_root))).text.strip()
 
 
 @pytest.mark.parametrize(
@@ -111,7 +111,7 @@ async def test_rights_revoked_later_are_reported(sshd: Sshd) -> None:
         text = rules.read_text()
         try:
             rules.write_text("# nothing\n")
-            assert (await remote.look(Command(("true",)))).failure is Failure.SUDO
+            assert (await remote.query(Command(("true",)))).failure is Failure.SUDO
         finally:
             rules.write_text(text)
 
@@ -128,7 +128,7 @@ async def test_sudo_warning_is_not_a_refusal(sshd: Sshd, user: str) -> None:
             warned = subprocess.run(["sudo", "-n", "true"], capture_output=True, text=True, check=True)
             assert warned.stderr.startswith("sudo: ")
             for code in (0, 1):
-                output = await remote.look(Command(("x.sh",), f"exit {code}"))
+                output = await remote.query(Command(("x.sh",), f"exit {code}"))
                 assert (output.failure, output.exit_code, output.stderr) == (None, code, b"")
         finally:
             skipped.unlink()
@@ -137,7 +137,7 @@ async def test_sudo_warning_is_not_a_refusal(sshd: Sshd, user: str) -> None:
 @pytest.mark.parametrize("user", [NO_PASSWORD, WITH_PASSWORD, PTY], ids=["free", "password", "pty"])
 async def test_every_operation_works_through_sudo(sshd: Sshd, user: str, tmp_path: Path) -> None:
     async with login(sshd, user, state=tmp_path / "state") as (remote, _):
-        await use_every_verb(remote, tmp_path)
+        await check_every_operation(remote, tmp_path)
 
 
 @pytest.mark.parametrize("user", [WITH_PASSWORD, PTY], ids=["password", "pty"])
@@ -150,8 +150,10 @@ async def test_password_appears_nowhere(
     async with login(sshd, user, state=state) as (remote, _):
         assert not isinstance(remote, Output), remote.detail
         await remote.settle("run", ATTEMPT, 5)
-        action_task = asyncio.create_task(remote.act("stop.x", ATTEMPT, Command(("x.sh",), "env; sleep 0.5; env")))
-        probe_task = asyncio.create_task(remote.look(Command(("x.sh",), "env; sleep 0.5")))
+        action_task = asyncio.create_task(
+            remote.run_action("stop.x", ATTEMPT, Command(("x.sh",), "env; sleep 0.5; env"))
+        )
+        probe_task = asyncio.create_task(remote.query(Command(("x.sh",), "env; sleep 0.5")))
         for _ in range(8):
             await asyncio.sleep(0.05)
             captured += subprocess.run(["ps", "axeww"], capture_output=True, text=True, check=True).stdout
@@ -187,7 +189,7 @@ async def test_mistyped_password_does_not_lock_the_account(sshd: Sshd, faillock_
         return "mistyped"
 
     hosts = [host(sshd, name=f"master-{number}", user=FAILLOCK) for number in (1, 2, 3)]
-    async with Fleet(inventory(*hosts), TEXTS, ask, patience=HASTE) as pool:
+    async with ConnectionPool(inventory(*hosts), TEXTS, ask, patience=SHORT_TIMEOUTS) as pool:
         outputs = await log_in_all(pool, [master.name for master in hosts])
     details = [output.detail for output in outputs.values() if isinstance(output, Output)]
     assert sum("sudo refused the password" in detail for detail in details) == 1

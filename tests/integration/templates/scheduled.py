@@ -8,10 +8,10 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from orchestrator.adapters.templates import read_templates
-from orchestrator.core.hosts.view import MasterView
+from orchestrator.core.backups.catalog import ScheduledFacts, read_facts
+from orchestrator.core.backups.schedules import Terms, wanted
+from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.declared import Paths
-from orchestrator.core.snapshots.backups import ScheduledFacts, read_facts
-from orchestrator.core.snapshots.schedules import Terms, wanted
 from orchestrator.distros import KUBLR
 from tests.integration.templates.host import FakeHost
 from tests.support import builders
@@ -20,7 +20,7 @@ from tests.support import builders
 def script(
     host: FakeHost,
     snapshot: Path,
-    views: Mapping[str, MasterView] | None = None,
+    views: Mapping[str, HostFacts] | None = None,
     keep: int | None = None,
     keep_days: int | None = None,
     encrypt_to: tuple[str, ...] = (),

@@ -19,7 +19,7 @@ import pytest
 from orchestrator.core.proof.api_answers import ApiAnswers, read_api
 from tests.integration.templates.host import RUN, FakeHost, tree
 from tests.integration.templates.https import OLD_CURL, https_server
-from tools.demo.certificates import Authority
+from tools.demo.certificates import CertificateAuthority
 
 NAME = "cp.lab"
 NODE_LEASES = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases"
@@ -119,7 +119,7 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
     """An API server on 127.0.0.1; its certificate has only the name in the kubeconfig, as kubeadm's has."""
     pki = tmp_path_factory.mktemp("pki")
     for name in ("ca", "stranger"):
-        authority = Authority.new(name)
+        authority = CertificateAuthority.new(name)
         (pki / f"{name}.crt").write_bytes(authority.pem)
         authority.issue(pki / f"{name}-client", ["admin"])
         authority.issue(pki / f"{name}-server", [NAME])

@@ -13,9 +13,9 @@ from pathlib import Path
 
 import pytest
 
-from orchestrator.core.model.outcome import ActRecord, ActState
+from orchestrator.core.hosts.parse_host import parse_claim
+from orchestrator.core.model.outcome import ActionRecord, ActionState
 from orchestrator.core.runs.markers import parse_acts
-from orchestrator.distros.common import parse_claim
 from tests.integration.templates.host import OTHER_RUN, RUN, WITHOUT_APPLETS, Ended, FakeHost
 
 pytestmark = pytest.mark.every_shell
@@ -134,8 +134,8 @@ def test_observed_run_has_claim_attempts_and_acts(host: FakeHost) -> None:
     assert claim is not None
     assert claim.is_held
     assert parse_acts(facts["acts"]) == (
-        ActRecord("keep.copy", 1, ActState.ENDED, 3),
-        ActRecord("keep.copy", 2, ActState.ENDED, 0),
+        ActionRecord("keep.copy", 1, ActionState.ENDED, 3),
+        ActionRecord("keep.copy", 2, ActionState.ENDED, 0),
     )
     assert facts["plan_sha256"].startswith("44136fa355b3")
     (host.state / "alive").unlink()
@@ -159,8 +159,8 @@ def test_observed_act_is_running_while_its_process_exists(host: FakeHost, proces
         (step / attempt / "started").write_text(f"{started} 1763777407\n")
     acts = parse_acts(host.facts("observe/run.sh", state=host.state, run=RUN)["acts"])
     assert acts == (
-        ActRecord("keep.copy", 1, ActState.DIED),
-        ActRecord("keep.copy", 2, ActState.RUNNING),
+        ActionRecord("keep.copy", 1, ActionState.DIED),
+        ActionRecord("keep.copy", 2, ActionState.RUNNING),
     )
 
 

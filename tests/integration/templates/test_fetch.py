@@ -24,7 +24,7 @@ from orchestrator.core.proof.judges import read_shown
 from orchestrator.core.proof.restored import Shown
 from tests.integration.templates.host import RUN, Ended, FakeHost, client_values, peer_values
 from tests.integration.templates.https import OLD_CURL, https_server
-from tools.demo.certificates import Authority
+from tools.demo.certificates import CertificateAuthority
 
 NAME = "etcd0.kublr.local"
 NEEDED = "base64 cat date env find grep head mv openssl printf sed sh sleep sort stat sync tail timeout tr wc"
@@ -79,7 +79,7 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
     """A server on 127.0.0.1 with a certificate for NAME and 127.0.0.1; the client may use the same certificate."""
     pki = tmp_path_factory.mktemp("pki")
     for name in ("ca", "stranger"):
-        authority = Authority.new(name)
+        authority = CertificateAuthority.new(name)
         authority.issue(pki / f"{name}-peer", [NAME, "127.0.0.1"])
         (pki / f"{name}.crt").write_bytes(authority.pem)
     for suffix in ("crt", "key"):

@@ -8,10 +8,10 @@ from pathlib import Path
 
 import pytest
 
-from orchestrator.adapters.snapshot_file import open_snapshot
+from orchestrator.adapters.stores.snapshot_file import open_snapshot
 from orchestrator.core.cost.live_keys import FIRST_KEY, page_look, read_page
 from orchestrator.core.hosts.etcd_config import EtcdConfig
-from orchestrator.core.hosts.view import MasterView
+from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.model.plan import MasterFacts
 from orchestrator.core.model.proof import Proof
 from orchestrator.core.model.restored import restored_from
@@ -49,7 +49,7 @@ def snapshot(member: Member, tmp_path: Path) -> SnapshotFacts:
     return open_snapshot(snapshots.save(member, tmp_path / "snapshot.db")).facts
 
 
-def view_of(member: Member) -> tuple[MasterView, EtcdConfig]:
+def view_of(member: Member) -> tuple[HostFacts, EtcdConfig]:
     view = masters(1, quorum=True)["master-1"]
     assert view.member.config is not None
     etcd = replace(view.member.config, client_url=member.client_url, peer_url=member.peer_url, address="127.0.0.1")

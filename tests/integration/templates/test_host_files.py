@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from orchestrator.adapters.stores.archive import read_files
-from orchestrator.core.snapshots.host_files import Kind
+from orchestrator.core.backups.host_files import Kind
 from tests.integration.templates.host import WITHOUT_APPLETS, FakeHost
 
 

@@ -8,11 +8,11 @@ from pathlib import Path
 
 import pytest
 
-from orchestrator.adapters.snapshot_file import open_snapshot
+from orchestrator.adapters.stores.snapshot_file import open_snapshot
 from orchestrator.core.cost.comparison import Comparison
 from orchestrator.core.cost.live_keys import FIRST_KEY, Page, member_to_ask, page_look, read_page
 from orchestrator.core.hosts.etcd_config import EtcdConfig
-from orchestrator.core.hosts.view import MasterView
+from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.model.cost import Change
 from orchestrator.etcd.keyindex import KeyIndex
 from orchestrator.etcd.members import AnswerError
@@ -29,18 +29,18 @@ def member(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Member]:
         yield one
 
 
-def view_of(member: Member) -> MasterView:
+def view_of(member: Member) -> HostFacts:
     view = masters(1, quorum=True)["master-1"]
     assert isinstance(view.member.config, EtcdConfig)
     return altered(view, config=replace(view.member.config, client_url=member.client_url, address="127.0.0.1"))
 
 
-def ask(host: FakeHost, view: MasterView, first: bytes = FIRST_KEY, revision: int = 0) -> Page:
+def ask(host: FakeHost, view: HostFacts, first: bytes = FIRST_KEY, revision: int = 0) -> Page:
     look = page_look(view, first, revision, most=7)
     return read_page(host.look_bytes(look.file, **look.values))
 
 
-def read_all(host: FakeHost, view: MasterView) -> list[tuple[bytes, int]]:
+def read_all(host: FakeHost, view: HostFacts) -> list[tuple[bytes, int]]:
     page = ask(host, view)
     revision, keys = page.revision, [*page.keys]
     while page.further is not None:

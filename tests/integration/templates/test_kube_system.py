@@ -5,10 +5,10 @@ from __future__ import annotations
 import shutil
 from pathlib import Path
 
+from orchestrator.core.hosts.parse_member import parse_live
 from orchestrator.core.plans.master import masters_of
 from orchestrator.core.plans.safeguard import safeguard_phase
 from orchestrator.distros import KUBLR
-from orchestrator.distros.member_answers import parse_live
 from tests.integration.templates.host import FakeHost, volume_values
 from tests.support import builders, snapshots
 from tests.support.kubernetes_objects import object_bytes

@@ -5,7 +5,7 @@ from dataclasses import replace
 
 from orchestrator.core.hosts.kubelet import parse_kubelet
 from orchestrator.core.hosts.needs import read_needs
-from tools.demo.certificates import Authority
+from tools.demo.certificates import CertificateAuthority
 
 
 def kubelet_of(host, arguments, environment_file=""):
@@ -34,7 +34,7 @@ def test_flag_overrides_the_configuration_and_a_variable_is_unknown(host):
 
 
 def test_certificate_is_found_relative_to_the_kubeconfig(host):
-    Authority.new("ca").issue(host.root / "client", ["worker"])
+    CertificateAuthority.new("ca").issue(host.root / "client", ["worker"])
     (host.root / "kubeconfig").write_text("users:\n- user:\n    client-certificate: client.crt\n")
     certificate = kubelet_of(host, f"--kubeconfig={host.root}/kubeconfig").certificate
     assert certificate.path == f"{host.root}/kubeconfig"

@@ -31,7 +31,9 @@ def members(host: FakeHost) -> Iterator[Running]:
         for member in three:
             running[member] = all_of_them.enter_context(contextlib.ExitStack())
             everywhere = f"--listen-peer-urls=http://0.0.0.0:{member.peer_port}"
-            etcd = snapshots.running(member, host.root / member.name, everywhere, *snapshots.STEADY, cluster=three)
+            etcd = snapshots.running(
+                member, host.root / member.name, everywhere, *snapshots.DEFAULT_TIMEOUT_FLAGS, cluster=three
+            )
             running[member].enter_context(etcd)
         snapshots.put(three[0], "/registry/pods/1", b"x")
         yield running

@@ -7,7 +7,7 @@ import pytest
 
 from orchestrator.core.checks.diagnosis import diagnose
 from orchestrator.core.hosts.http import parse_http
-from orchestrator.distros.member_answers import parse_live
+from orchestrator.core.hosts.parse_member import parse_live
 from orchestrator.etcd.members import parse_hash_kv
 from tests.integration.templates.host import peer_values, volume_values
 from tests.support import builders, snapshots

@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from orchestrator.adapters.snapshot_file import open_snapshot
+from orchestrator.adapters.stores.snapshot_file import open_snapshot
 from orchestrator.adapters.templates import read_templates
 from tests.integration.templates.host import RUN, WITHOUT_APPLETS, Ended, FakeHost, tree, volume_values
 from tests.integration.templates.way import UNDO, Way

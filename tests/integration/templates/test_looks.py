@@ -7,7 +7,8 @@ import shutil
 
 import pytest
 
-from orchestrator.core.hosts.view import MasterView
+from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.hosts.parse_member import parse_live
 from orchestrator.core.inventory.declared import Paths
 from orchestrator.core.inventory.inventory import Host, Role
 from orchestrator.core.model.outcome import Answer, Output
@@ -15,9 +16,8 @@ from orchestrator.core.model.restored import Restored
 from orchestrator.core.proof.judges import read_shown
 from orchestrator.core.proof.restored import judge_member
 from orchestrator.distros import KUBLR
-from orchestrator.distros.member_answers import parse_live
 from orchestrator.etcd.details import Bump
-from orchestrator.etcd.frozen import canonical_json
+from orchestrator.frozen import canonical_json
 from tests.integration.templates.host import (
     ABSENT,
     OTHER_RUN,
@@ -69,7 +69,7 @@ def furnish(host: FakeHost) -> None:
     host.write_member()
 
 
-def observed(host: FakeHost) -> MasterView:
+def observed(host: FakeHost) -> HostFacts:
     look = KUBLR.look_at_host(declared(host))
     view = KUBLR.read_host(declared(host), host.facts(look.file, **look.values), 0.0)
     volume = KUBLR.look_at_volume(declared(host), view)

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from orchestrator.adapters.snapshot_file import open_snapshot
+from orchestrator.adapters.stores.snapshot_file import open_snapshot
 from orchestrator.core.hosts.etcd_tools import ToolPlace, parse_tools
 from orchestrator.etcd.details import bumped
 from orchestrator.etcd.ids import predict_ids
@@ -30,7 +30,7 @@ def facts(snapshot: Path) -> SnapshotFacts:
 
 
 @ONE_SHELL
-@pytest.mark.parametrize("version", [snapshots.OWN_VERSION, *snapshots.VERSIONS])
+@pytest.mark.parametrize("version", [snapshots.INSTALLED_VERSION, *snapshots.VERSIONS])
 def test_what_is_placed_serves_the_snapshot_under_the_foretold_id(
     host: FakeHost, snapshot: Path, facts: SnapshotFacts, version: str
 ) -> None:
@@ -52,7 +52,7 @@ def test_what_is_placed_serves_the_snapshot_under_the_foretold_id(
 
 
 @ONE_SHELL
-@pytest.mark.parametrize("server", [snapshots.OWN_VERSION, *snapshots.VERSIONS[1:]])
+@pytest.mark.parametrize("server", [snapshots.INSTALLED_VERSION, *snapshots.VERSIONS[1:]])
 @pytest.mark.e2e
 def test_bumped_restores_answer_the_predicted_hash_each_time(
     host: FakeHost, snapshot: Path, tmp_path: Path, server: str

@@ -8,9 +8,9 @@ from pathlib import Path
 
 from orchestrator.core.checks.needs import needs
 from orchestrator.core.checks.trust import expiry
+from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.needs import KUBELET, full_name, needs_of, read_needs
 from orchestrator.core.hosts.static_pods import Part, StaticPod
-from orchestrator.core.hosts.view import MasterView
 from orchestrator.core.inventory.inventory import Host, Role
 from orchestrator.core.model.finding import Severity
 from tests.integration.templates.host import FakeHost
@@ -98,7 +98,7 @@ def test_each_is_named_with_who_needs_it() -> None:
         "/pki/old.crt\texpired\tJan 1 00:00:00 2025 GMT\t"
     )
     facts = {"missing_needs": "file /etc/enc.yaml\nimage api:1", "needed_certificates": shown}
-    view = MasterView("m1", pods=(pod,), needs=read_needs(facts))
+    view = HostFacts("m1", pods=(pod,), needs=read_needs(facts))
     found = list(needs(Host(name="m1", role=Role.MASTER, address="10.0.0.1", node="m1"), view))
     assert [(it.name, it.severity) for it in found] == [
         ("missing-file", Severity.BLOCK),

@@ -10,7 +10,7 @@ import pytest
 
 from orchestrator.adapters.templates import read_templates
 from orchestrator.core.checks.hosts import host_is_usable
-from orchestrator.core.hosts.view import MasterView
+from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.distros import KUBLR
 from tests.integration.templates.host import FakeHost
 from tests.support.builders import inventory
@@ -33,7 +33,7 @@ def folder(path: Path, mode: int) -> Path:
     return path
 
 
-def observed(host: FakeHost, state: Path) -> MasterView:
+def observed(host: FakeHost, state: Path) -> HostFacts:
     """The recorded master, with what this host says about its agent and its state folder."""
     facts = host.facts("observe/host.sh", state=state, hosts="/absent", agent=host.programs / "kublr", units=("none",))
     return KUBLR.read_host(MASTER, recorded("master") | {it: facts[it] for it in facts if it.startswith("open_")}, 0)

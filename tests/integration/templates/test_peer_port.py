@@ -11,13 +11,13 @@ from pathlib import Path
 import pytest
 
 from orchestrator.core.checks.etcd import can_be_proven
-from orchestrator.core.hosts.view import MasterView
-from orchestrator.distros.common import read_volume
+from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.hosts.parse_host import read_volume
 from tests.e2e.lab.commands import wait
 from tests.integration.templates.host import FakeHost, peer_values, volume_values
 from tests.support import snapshots
 from tests.support.builders import inventory, masters
-from tools.demo.certificates import Authority
+from tools.demo.certificates import CertificateAuthority
 
 
 def own_address() -> str:
@@ -37,7 +37,7 @@ def is_healthy(member: snapshots.Member) -> bool:
 @contextmanager
 def member_with(folder: Path, names: Sequence[str]) -> Iterator[dict[str, object]]:
     """Run a member whose peer certificate has these names. Yields the values for the look at it."""
-    (member,), authority = snapshots.members("etcd0"), Authority.new("ca")
+    (member,), authority = snapshots.members("etcd0"), CertificateAuthority.new("ca")
     tls = (folder / "ca.crt", folder / "peer.crt", folder / "peer.key")
     tls[0].write_bytes(authority.pem)
     authority.issue(folder / "peer", names)
@@ -53,7 +53,7 @@ def member_with(folder: Path, names: Sequence[str]) -> Iterator[dict[str, object
             process.kill()
 
 
-def seen(host: FakeHost, values: dict[str, object]) -> MasterView:
+def seen(host: FakeHost, values: dict[str, object]) -> HostFacts:
     return read_volume(masters()["master-1"], host.facts("observe/volume.sh", **values))
 
 

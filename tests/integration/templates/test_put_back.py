@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 from orchestrator.adapters.stores.archive import write_files
-from orchestrator.core.snapshots.host_changes import FileState, compare, parse_state
-from orchestrator.core.snapshots.host_files import HostFile, Kind
+from orchestrator.core.backups.host_changes import FileState, compare, parse_state
+from orchestrator.core.backups.host_files import HostFile, Kind
 from tests.integration.templates.host import OTHER_RUN, RUN, WITHOUT_APPLETS, FakeHost, tree
 
 pytestmark = WITHOUT_APPLETS

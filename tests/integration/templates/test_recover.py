@@ -10,17 +10,25 @@ from typing import Any, ClassVar
 
 import pytest
 
-from orchestrator.core.hosts.api_calls import MERGE_PATCH, Answer, Answers, Door, Request, ask_script, read_answers
+from orchestrator.core.hosts.api_calls import (
+    MERGE_PATCH,
+    Answers,
+    ApiRequest,
+    ApiResponse,
+    Door,
+    ask_script,
+    read_answers,
+)
 from tests.integration.templates.host import FakeHost
 from tests.integration.templates.https import https_server
-from tools.demo.certificates import Authority
+from tools.demo.certificates import CertificateAuthority
 
 SECRET = "c2VjcmV0 ' \" \\n \\\\ $HOME `id` %s ü"
 REQUESTS = (
-    Request("GET", "/api/v1/namespaces/shop/secrets/a"),
-    Request("POST", "/api/v1/namespaces/shop/secrets?dryRun=All&fieldManager=x", {"data": {"password": SECRET}}),
-    Request("PATCH", "/api/v1/persistentvolumes/system%3Aa", {"spec": None}, MERGE_PATCH),
-    Request("PUT", "/refused", {}),
+    ApiRequest("GET", "/api/v1/namespaces/shop/secrets/a"),
+    ApiRequest("POST", "/api/v1/namespaces/shop/secrets?dryRun=All&fieldManager=x", {"data": {"password": SECRET}}),
+    ApiRequest("PATCH", "/api/v1/persistentvolumes/system%3Aa", {"spec": None}, MERGE_PATCH),
+    ApiRequest("PUT", "/refused", {}),
 )
 
 
@@ -58,7 +66,7 @@ class Echo(BaseHTTPRequestHandler):
 @pytest.fixture(scope="module")
 def door(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Door]:
     pki = tmp_path_factory.mktemp("pki")
-    authority = Authority.new("ca")
+    authority = CertificateAuthority.new("ca")
     (pki / "ca.crt").write_bytes(authority.pem)
     authority.issue(pki / "admin", ["admin"])
     authority.issue(pki / "server", ["cp.lab"])
@@ -71,7 +79,7 @@ def door(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Door]:
         yield Door(port, ("127.0.0.1",), str(config))
 
 
-def ask(host: FakeHost, door: Door, requests: tuple[Request, ...] = REQUESTS) -> Answers:
+def ask(host: FakeHost, door: Door, requests: tuple[ApiRequest, ...] = REQUESTS) -> Answers:
     script = ask_script(door, requests)
     ended = host.look(script.file, **{**script.values, "memory": host.state})
     assert ended.returncode == 0, ended.stderr
@@ -79,12 +87,14 @@ def ask(host: FakeHost, door: Door, requests: tuple[Request, ...] = REQUESTS) ->
     return read_answers(ended.stdout, len(requests))
 
 
-def told(request: Request) -> list[Any]:
+def told(request: ApiRequest) -> list[Any]:
     return [request.method, request.path, request.media, request.body if request.body is not None else ""]
 
 
 def test_requests_and_answers_pass_unchanged(host: FakeHost, door: Door) -> None:
-    assert ask(host, door) == Answers((*(Answer(201, {"told": told(it)}) for it in REQUESTS[:3]), Answer(404)))
+    assert ask(host, door) == Answers(
+        (*(ApiResponse(201, {"told": told(it)}) for it in REQUESTS[:3]), ApiResponse(404))
+    )
     assert ask(host, door, ()) == Answers(())
 
 

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from orchestrator.adapters.snapshot_file import open_snapshot
-from orchestrator.core.snapshots.rehearsal import read_rehearsal
+from orchestrator.adapters.stores.snapshot_file import open_snapshot
+from orchestrator.core.rehearsal.result import read_rehearsal
 from tests.integration.templates.host import Ended, FakeHost
 from tests.support import snapshots
 from tests.support.snapshots import Tools
@@ -28,7 +28,7 @@ def bring(host: FakeHost) -> tuple[str, ...]:
     return snapshots.ETCD.name, snapshots.ETCDUTL.name
 
 
-@pytest.mark.parametrize("version", [snapshots.OWN_VERSION, *snapshots.VERSIONS])
+@pytest.mark.parametrize("version", [snapshots.INSTALLED_VERSION, *snapshots.VERSIONS])
 @ONE_SHELL
 def test_master_takes_the_programs_of_its_own_etcd(host: FakeHost, version: str, tmp_path: Path) -> None:
     tools, folder = snapshots.tools_of(version), tmp_path / "bin"

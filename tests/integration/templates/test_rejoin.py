@@ -114,7 +114,7 @@ class Cluster:
         return int(json.loads(snapshots.hash_kv(self.asked).body)["header"]["revision"])
 
 
-@pytest.mark.parametrize("version", [snapshots.OWN_VERSION, *snapshots.VERSIONS])
+@pytest.mark.parametrize("version", [snapshots.INSTALLED_VERSION, *snapshots.VERSIONS])
 @ONE_SHELL
 def test_it_holds_what_the_others_hold(host: FakeHost, version: str) -> None:
     """It also starts afterwards with its own configuration, which says: member of a new cluster."""
@@ -302,7 +302,7 @@ def test_an_etcd_that_ends_has_not_joined(host: FakeHost) -> None:
 @ONE_SHELL
 def test_etcd_adds_no_member_until_a_dead_voter_is_removed(host: FakeHost) -> None:
     """What the check `join-refused` and its remedy rest on."""
-    cluster = Cluster(host, snapshots.tools_of(snapshots.OWN_VERSION), flags=())
+    cluster = Cluster(host, snapshots.tools_of(snapshots.INSTALLED_VERSION), flags=())
     asked, dead = cluster.asked, cluster.lost
     with cluster.broken():
         etcdctl = (str(cluster.tools.etcdctl), "--endpoints", asked.client_url, "member")

@@ -4,11 +4,11 @@ import json
 
 import pytest
 
+from orchestrator.core.backups.schedule_status import read_schedule
+from orchestrator.core.hosts.parse_host import parse_claim
 from orchestrator.core.model.stored_plan import parse_plan
 from orchestrator.core.runs.down import Component, still_down
 from orchestrator.core.runs.markers import parse_acts
-from orchestrator.core.snapshots.schedule_status import read_schedule
-from orchestrator.distros.common import parse_claim
 from tests.support.releases import RELEASES, written_by
 
 pytestmark = pytest.mark.parametrize("release", RELEASES)

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from orchestrator.adapters.snapshot_file import open_snapshot, verify_snapshot
+from orchestrator.adapters.stores.snapshot_file import open_snapshot, verify_snapshot
 from orchestrator.etcd.wal import WalError, read_log_end
 from tests.integration.templates.host import WITHOUT_APPLETS, FakeHost
 from tests.integration.templates.salvage import MEMBER, salvage
@@ -39,7 +39,7 @@ def marks(folder: Path) -> dict[str, tuple[int, int, int, bytes]]:
     }
 
 
-@pytest.mark.parametrize("version", [snapshots.OWN_VERSION, *snapshots.VERSIONS])
+@pytest.mark.parametrize("version", [snapshots.INSTALLED_VERSION, *snapshots.VERSIONS])
 @ONE_SHELL
 def test_survivor_gives_every_acknowledged_write(host: FakeHost, version: str) -> None:
     tools = snapshots.tools_of(version)

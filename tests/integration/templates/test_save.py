@@ -14,10 +14,10 @@ from pathlib import Path
 
 import pytest
 
-from orchestrator.adapters.snapshot_file import open_snapshot
+from orchestrator.adapters.stores.snapshot_file import open_snapshot
 from tests.integration.templates.host import Ended, FakeHost, client_values
 from tests.support import snapshots
-from tools.demo.certificates import Authority
+from tools.demo.certificates import CertificateAuthority
 
 
 def take(host: FakeHost, url: str, member: object = "") -> Ended:
@@ -68,7 +68,7 @@ NEEDED = "base64 cat chmod cut env grep head kill mv od openssl printf rm sh sha
 @contextlib.contextmanager
 def secured(folder: Path) -> Iterator[tuple[snapshots.Member, Path]]:
     """A member that accepts only clients with a certificate, with that data if given; and its certificates."""
-    authority = Authority.new("ca")
+    authority = CertificateAuthority.new("ca")
     authority.issue(folder / "peer", ["127.0.0.1"])
     (folder / "ca.crt").write_bytes(authority.pem)
     (member,) = snapshots.members("etcd0")

@@ -15,9 +15,9 @@ from pathlib import Path
 
 import pytest
 
-from orchestrator.adapters.stores.folder import BackupFolder
-from orchestrator.core.hosts.view import ApiServer, MasterView
-from orchestrator.core.snapshots.backups import FileFacts, ScheduledFacts
+from orchestrator.adapters.stores.directory import BackupFolder
+from orchestrator.core.backups.catalog import FileFacts, ScheduledFacts
+from orchestrator.core.hosts.host_facts import ApiServerFacts, HostFacts
 from tests.integration.templates.host import FakeHost
 from tests.integration.templates.scheduled import backups, beside, run, script, told
 from tests.support import builders, snapshots
@@ -60,7 +60,7 @@ def test_a_backup_is_whole_private_and_told(host: FakeHost, snapshot: Path) -> N
 
 
 @contextlib.contextmanager
-def serving(host: FakeHost, api: ApiServer) -> Iterator[tuple[dict[str, MasterView], str]]:
+def serving(host: FakeHost, api: ApiServerFacts) -> Iterator[tuple[dict[str, HostFacts], str]]:
     """A master with a member that answers, and the id of its cluster."""
     (member,) = snapshots.members("etcd0")
     view = builders.masters()["master-1"]
@@ -80,7 +80,7 @@ def test_beside_it_lies_what_a_backup_of_the_laptops_would_have(host: FakeHost, 
     config, key, absent = (host.root / name for name in ("encryption.yaml", """a 'key' "b" $(c).pub""", "absent"))
     config.write_text(ENCRYPTION)
     key.write_text("public\n")
-    api = ApiServer(client_ca=str(absent), service_account_keys=(str(key),), encryption=str(config))
+    api = ApiServerFacts(client_ca=str(absent), service_account_keys=(str(key),), encryption=str(config))
     with serving(host, api) as (views, cluster_id):
         path = script(host, snapshot, views)
         assert run(host, path) == 0
@@ -127,7 +127,7 @@ def test_a_backup_without_facts_is_a_backup(host: FakeHost, snapshot: Path) -> N
 
 def test_a_folder_of_them_that_was_copied_is_one_of_good_backups(host: FakeHost, snapshot: Path) -> None:
     assert run(host, script(host, snapshot)) == 0
-    found = asyncio.run(BackupFolder(host.root / "backups").backups("prod-1"))
+    found = asyncio.run(BackupFolder(host.root / "backups").list_backups("prod-1"))
     assert [it.good for it in found] == [True]
     assert [f"{it.name}.db" for it in found] == backups(host)
 
@@ -177,7 +177,7 @@ def test_backups_of_an_empty_cluster_push_out_none_of_the_real_one(host: FakeHos
     for day, uid in enumerate(("the real one", "the real one", "", UID, UID), 1):
         (folder / f"prod-1-2020010{day}t000000z.db").write_text("x")
         (folder / f"prod-1-2020010{day}t000000z.json").write_text(f'{{"kube_system_uid":"{uid}"}}')
-    with serving(host, ApiServer()) as (views, _):
+    with serving(host, ApiServerFacts()) as (views, _):
         assert run(host, script(host, snapshot, views, keep=1)) == 0
     assert [name[7:15] for name in backups(host)[:-1]] == ["20200101", "20200102"]
 

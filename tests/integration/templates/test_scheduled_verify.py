@@ -14,8 +14,8 @@ from pathlib import Path
 
 import pytest
 
+from orchestrator.core.backups.schedule_status import read_schedule
 from orchestrator.core.hosts.etcd_tools import Tool, ToolPlace
-from orchestrator.core.snapshots.schedule_status import read_schedule
 from tests.integration.templates.host import FakeHost
 from tests.integration.templates.scheduled import backups, run, script, told
 from tests.support import builders, snapshots
@@ -31,7 +31,7 @@ def scheduled(
     view = views["master-1"]
     assert view.member.config is not None
     config = replace(view.member.config, member_path=str(host.root / "etcd/member"))
-    tools = (Tool(place, str(tool), snapshots.OWN_VERSION),)
+    tools = (Tool(place, str(tool), snapshots.INSTALLED_VERSION),)
     views["master-1"] = builders.altered(view, tools=tools, config=config)
     assert run(host, script(host, snapshot, views, verify_s=WEEK)) == 0
     return host.root / "verify.sh"

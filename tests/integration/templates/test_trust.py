@@ -11,10 +11,10 @@ from pathlib import Path
 import pytest
 import yaml
 
+from orchestrator.core.hosts.parse_member import parse_trust
 from orchestrator.core.hosts.trust import Trust
-from orchestrator.distros.member_answers import parse_trust
 from tests.integration.templates.host import FakeHost, volume_values
-from tools.demo.certificates import Authority
+from tools.demo.certificates import CertificateAuthority
 
 MONTH = timedelta(days=60)
 SECRET = "bm90aGluZyBidXQgYSBzZWNyZXQga2V5ISE="
@@ -35,7 +35,7 @@ resources:
 
 def make_certificate(folder: Path, name: str, valid: timedelta) -> Path:
     """Make a certificate for etcd0.kublr.local that expires after that time from now."""
-    Authority.new("ca").issue(folder / name, ["etcd0.kublr.local", "10.20.0.11"], valid)
+    CertificateAuthority.new("ca").issue(folder / name, ["etcd0.kublr.local", "10.20.0.11"], valid)
     return folder / f"{name}.crt"
 
 

@@ -8,13 +8,13 @@ from shutil import which
 
 import pytest
 
-from orchestrator.adapters.snapshot_file import open_snapshot
-from orchestrator.core.hosts.view import LiveMember
-from orchestrator.core.model.outcome import Answer, Output, Verdict
+from orchestrator.adapters.stores.snapshot_file import open_snapshot
+from orchestrator.core.hosts.host_facts import LiveMember
+from orchestrator.core.hosts.parse_member import parse_live
+from orchestrator.core.model.outcome import Answer, Output, ProbeVerdict
 from orchestrator.core.model.restored import Restored, restored_from
 from orchestrator.core.proof.judges import read_shown
 from orchestrator.core.proof.restored import judge_together
-from orchestrator.distros.member_answers import parse_live
 from orchestrator.etcd.details import bumped
 from tests.integration.templates.host import RUN, FakeHost, client_values, peer_values, volume_values
 from tests.support import builders, snapshots
@@ -25,7 +25,7 @@ EVERY_VERSION = pytest.mark.parametrize("version", snapshots.VERSIONS)
 BUMPING_TOOL = "3.6.16"
 
 
-def judged(host: FakeHost, member: Member, expected: Restored) -> Verdict:
+def judged(host: FakeHost, member: Member, expected: Restored) -> ProbeVerdict:
     """What the proof says about that member, restored on a host without old data."""
     (host.folder / "kept").write_text("none\n")
     asked = peer_values(member.peer_url) | client_values(member.client_url)

@@ -8,10 +8,21 @@ from pathlib import Path
 
 from tests.e2e.lab.lab import Lab
 from tools.bench.transfer import Bench
-from tools.bench.transfer_figures import ALONE, ANSIBLE, APART, OURS, PYINFRA, SCP, Results, Round, ratios, table
 from tools.bench.transfer_file import SCALE, Sample, content
-from tools.bench.transfer_link import FAST, OPEN, SLOW, Link
-from tools.bench.transfer_ours import Child, Figures
+from tools.bench.transfer_link import FAST, SLOW, UNSHAPED, Link
+from tools.bench.transfer_ours import ChildUsage, TransferMetrics
+from tools.bench.transfer_results import (
+    ANSIBLE,
+    DEDICATED_CPU,
+    NO_FAN_OUT,
+    OURS,
+    PYINFRA,
+    SCP,
+    Results,
+    Round,
+    ratios,
+    table,
+)
 
 COPY = 200_000_000
 
@@ -25,7 +36,9 @@ def test_file_is_reproducible_and_compresses_five_times() -> None:
 
 def rounds(variant: str, link: Link, took_s: float, sent_bytes: float = COPY) -> list[Round]:
     """Return rounds with three masters, and with five in twice the time."""
-    child = Child(Figures(took_s, lag_s=0.034, cpu_s=7), 40_000_000) if variant in (OURS, ALONE) else None
+    child = (
+        ChildUsage(TransferMetrics(took_s, lag_s=0.034, cpu_s=7), 40_000_000) if variant in (OURS, NO_FAN_OUT) else None
+    )
     scale = 10 if link is SLOW and variant != OURS else 1
     return [
         Round(variant, link, masters, took_s * factor, sent_bytes, scale, child) for masters, factor in ((3, 1), (5, 2))
@@ -34,10 +47,10 @@ def rounds(variant: str, link: Link, took_s: float, sent_bytes: float = COPY) ->
 
 FULL = Results(
     [
-        *rounds(OURS, SLOW, 33.6, 1.02 * COPY), *rounds(SCP, SLOW, 500, 3e9), *rounds(ALONE, SLOW, 490, 3e9),
+        *rounds(OURS, SLOW, 33.6, 1.02 * COPY), *rounds(SCP, SLOW, 500, 3e9), *rounds(NO_FAN_OUT, SLOW, 490, 3e9),
         *rounds(OURS, FAST, 9), *rounds(OURS, FAST, 11), *rounds(SCP, FAST, 20), *rounds(PYINFRA, FAST, 60),
-        Round(APART, OPEN, 3, 12, COPY, child=Child(Figures(12, lag_s=0.012, cpu_s=5), 40_000_000)),
-        *rounds(OURS, OPEN, 12), *rounds(SCP, OPEN, 10), *rounds(ANSIBLE, OPEN, 60), *rounds(ALONE, OPEN, 5),
+        Round(DEDICATED_CPU, UNSHAPED, 3, 12, COPY, child=ChildUsage(TransferMetrics(12, lag_s=0.012, cpu_s=5), 40_000_000)),
+        *rounds(OURS, UNSHAPED, 12), *rounds(SCP, UNSHAPED, 10), *rounds(ANSIBLE, UNSHAPED, 60), *rounds(NO_FAN_OUT, UNSHAPED, 5),
     ],
     COPY,
     Round(OURS, SLOW, 3, 40, 1.05 * COPY),
@@ -48,15 +61,15 @@ def test_slow_rounds_use_slice_or_are_left_out() -> None:
     sample = Sample(Path("file"), 10**9, "")
     bench = Bench(Lab(), sample, sample, time.monotonic() + 100)
     assert bench.scale_of(PYINFRA, FAST, 3) == 1  # no time is known yet
-    bench.lasted_s[PYINFRA, FAST, 3] = 90.0
-    assert (bench.scale_of(PYINFRA, FAST, 3), bench.scale_of(PYINFRA, OPEN, 3), bench.scale_of(PYINFRA, OPEN, 5)) == (
+    bench.durations_s[PYINFRA, FAST, 3] = 90.0
+    assert (bench.scale_of(PYINFRA, FAST, 3), bench.scale_of(PYINFRA, UNSHAPED, 3), bench.scale_of(PYINFRA, UNSHAPED, 5)) == (
         1, 1, SCALE
     )  # fmt: skip
-    bench.ends_s -= 50
-    assert (bench.scale_of(PYINFRA, FAST, 3), bench.scale_of(PYINFRA, OPEN, 3)) == (0, SCALE)
+    bench.deadline_s -= 50
+    assert (bench.scale_of(PYINFRA, FAST, 3), bench.scale_of(PYINFRA, UNSHAPED, 3)) == (0, SCALE)
     assert (bench.scale_of(OURS, SLOW, 3), bench.scale_of(SCP, SLOW, 3)) == (1, SCALE)
-    bench.ends_s -= 50
-    assert bench.scale_of(PYINFRA, OPEN, 3) == 0
+    bench.deadline_s -= 50
+    assert bench.scale_of(PYINFRA, UNSHAPED, 3) == 0
 
 
 def test_ratios_compare_with_the_limit_and_the_fastest_baseline() -> None:

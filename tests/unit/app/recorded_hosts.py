@@ -8,12 +8,12 @@ from dataclasses import dataclass
 from typing import cast
 
 from orchestrator.adapters.clock import SystemClock
-from orchestrator.app.cluster import Cluster
-from orchestrator.app.history import Known, know_run
-from orchestrator.core.model.outcome import ANSWER_BYTES_MAX, Command, Failure, Output
+from orchestrator.app.runs.history import LoadedRun, load_run
+from orchestrator.app.session.cluster import Cluster
+from orchestrator.core.model.outcome import MAX_OUTPUT_BYTES, Command, Failure, Output
 from orchestrator.core.model.plan import Plan
 from orchestrator.distros import KUBLR
-from orchestrator.etcd.frozen import canonical_json
+from orchestrator.frozen import canonical_json
 from orchestrator.ports import Remote, Reporter
 from tests.support.builders import RUN, inventory, scripts
 from tests.support.facts_text import facts_text
@@ -33,15 +33,15 @@ class Recorded:
     made: Plan
     changed: dict[str, str]
 
-    async def look(self, command: Command) -> Output:
+    async def query(self, command: Command) -> Output:
         facts = recorded("master") | {"run": RUN, "plan_sha256": f"{self.made.sha256}  plan.json"} | self.changed
         return Output(0, facts_text(facts).encode())
 
-    async def read(self, path: str, most_bytes: int = ANSWER_BYTES_MAX) -> AsyncIterator[bytes]:
+    async def read(self, path: str, most_bytes: int = MAX_OUTPUT_BYTES) -> AsyncIterator[bytes]:
         yield canonical_json(self.made).encode()
 
 
-def known(*, made: Plan, changed: dict[str, str] | None) -> Known:
+def known(*, made: Plan, changed: dict[str, str] | None) -> LoadedRun:
     """What a laptop knows that goes on without master-2. ``changed`` is None where that is silent."""
     opened: dict[str, Remote | Output] = {"master-2": SILENT}
     opened |= {
@@ -57,4 +57,4 @@ def known(*, made: Plan, changed: dict[str, str] | None) -> Known:
         clock=SystemClock(),
         reporter=cast(Reporter, None),
     )
-    return asyncio.run(know_run(cluster, RUN))
+    return asyncio.run(load_run(cluster, RUN))

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from orchestrator.app import terminal
+from orchestrator.app.session import terminal
 from orchestrator.cli.exit import run_command
 from orchestrator.engine import stop
 from orchestrator.engine.stop import Stop

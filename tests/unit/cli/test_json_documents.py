@@ -13,15 +13,23 @@ from pydantic import BaseModel
 
 from orchestrator import cli
 from orchestrator.app.schemas import schemas
-from orchestrator.core.hosts.view import Claim
+from orchestrator.core.backups.catalog import BackupMetadata, kept
+from orchestrator.core.backups.consistency import SameContent
+from orchestrator.core.backups.host_changes import FileState
+from orchestrator.core.backups.inspection import Inspection, SnapshotDetails, verification_json
+from orchestrator.core.backups.salvage import Candidate
+from orchestrator.core.backups.schedule_status import BackupStatus, VerificationStatus
+from orchestrator.core.hosts.host_facts import Claim
 from orchestrator.core.inventory.draft import Draft, DraftHost
 from orchestrator.core.inventory.login import Login
 from orchestrator.core.model.cost import Changes, ResourceCost
 from orchestrator.core.model.finding import block
-from orchestrator.core.model.outcome import ActRecord, ActState
+from orchestrator.core.model.outcome import ActionRecord, ActionState
 from orchestrator.core.model.proof import Proof
-from orchestrator.core.objects.recovery import Fate, Item, Outcome, Recovery
+from orchestrator.core.objects.recovery import Item, Outcome, Recovery, RecoveryAction
 from orchestrator.core.proof.served import Served
+from orchestrator.core.rehearsal.api import ApiRehearsal
+from orchestrator.core.rehearsal.result import Rehearsal
 from orchestrator.core.report.fleet import ClusterResult, FleetDocument
 from orchestrator.core.report.found import found_json
 from orchestrator.core.report.json_output import (
@@ -44,24 +52,16 @@ from orchestrator.core.report.rehearsal import rehearsal_json
 from orchestrator.core.report.runs import runs_json
 from orchestrator.core.runs.past import PastRun, RunHistory
 from orchestrator.core.runs.result import Result
-from orchestrator.core.snapshots.api_rehearsal import ApiRehearsal
-from orchestrator.core.snapshots.backups import BackupFacts, kept
-from orchestrator.core.snapshots.consistency import SameContent
-from orchestrator.core.snapshots.host_changes import FileState
-from orchestrator.core.snapshots.inspection import Inspection, SnapshotDetails, verification_json
-from orchestrator.core.snapshots.rehearsal import Rehearsal
-from orchestrator.core.snapshots.salvage import Candidate
-from orchestrator.core.snapshots.schedule_status import BackupStatus, VerificationStatus
 from orchestrator.errors import RefusedError
-from orchestrator.etcd.contents import ContentsReader
-from orchestrator.etcd.frozen import canonical_json
 from orchestrator.etcd.members import HashKv
-from orchestrator.etcd.registry import ObjectKey
-from orchestrator.etcd.store import Stored
 from orchestrator.etcd.verify import Trailer, Verification
 from orchestrator.etcd.wal import LogEnd
+from orchestrator.frozen import canonical_json
+from orchestrator.kubernetes.contents import ContentsReader
+from orchestrator.kubernetes.registry import ObjectKey
+from orchestrator.kubernetes.store import Stored
 from tests.support import builders
-from tests.support.json_schemas import fits
+from tests.support.json_schemas import assert_matches_schema
 from tests.unit.core.plans.sample_plan import golden_plan
 from tests.unit.core.report.sample_evidence import evidence
 from tests.unit.core.report.sample_report import report_of
@@ -93,7 +93,7 @@ VERDICT = Verification(
     readable_entries=0,
     readable_revision=0,
 )
-FACTS = BackupFacts(
+FACTS = BackupMetadata(
     cluster="prod-1",
     taken_at_utc="2026-11-22T03:10:07Z",
     host="master-1",
@@ -107,8 +107,8 @@ FACTS = BackupFacts(
 PLAN = builders.plan()
 DRAFT = Draft("prod-1", "kublr", Login("ops", "10.0.0.11", None), "", (DraftHost("master-1", "10.0.0.11"),))
 CHANGES = (ResourceCost(resource="pods", namespace="shop", created=Changes(total=1, names=("shop/cart",))),)
-RECOVERY = Recovery((Item(ObjectKey("pods", "shop", "cart"), Fate.CREATE),), {})
-RECORDS = {"master-1": (ActRecord("claim.take", 1, ActState.ENDED, 0),)}
+RECOVERY = Recovery((Item(ObjectKey("pods", "shop", "cart"), RecoveryAction.CREATE),), {})
+RECORDS = {"master-1": (ActionRecord("claim.take", 1, ActionState.ENDED, 0),)}
 CLAIM = Claim(builders.RUN, "1-5f1c0a", builders.LAPTOP, builders.MADE_AT_UTC, 75)
 API = ApiRehearsal(version="v1.34.3", ready_s=4.0, resources=58, objects=128, faults=(), unread=())
 ANSWER = HashKv.model_validate({"header": {"revision": builders.REVISION}, "hash": 7, "compact_revision": -1})
@@ -166,16 +166,16 @@ def test_every_schema_has_a_sample_here() -> None:
 @pytest.mark.parametrize("name", SAMPLES)
 def test_document_fits_its_schema(name: str) -> None:
     document = json.loads(SAMPLES[name].model_dump_json())
-    fits(name, document)
+    assert_matches_schema(name, document)
     if "kind" in document and name != "saved-plan":
         assert (document["format"], document["kind"]) == (1, name)
     with pytest.raises(jsonschema.ValidationError):
-        fits(name, document | {"surprise": 1})
+        assert_matches_schema(name, document | {"surprise": 1})
 
 
 @pytest.mark.parametrize("count", [1, 3, 5])
 def test_golden_plans_fit_their_schema(count: int) -> None:
-    fits("saved-plan", json.loads(canonical_json(golden_plan(count))))
+    assert_matches_schema("saved-plan", json.loads(canonical_json(golden_plan(count))))
 
 
 @pytest.mark.parametrize("name", SAMPLES)

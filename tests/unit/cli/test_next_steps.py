@@ -13,11 +13,15 @@ from typing import Any
 import pytest
 
 from orchestrator.cli.undo import COMMANDS
-from orchestrator.errors import NextStep, again, ours, program
+from orchestrator.errors import NextStep, suggest_command, suggest_external, suggest_retry
 from tests.unit.cli.typed import commands
 
 PACKAGE = Path(__file__).parents[3] / "orchestrator"
-MAKERS: dict[str, Callable[..., NextStep]] = {"again": again, "ours": ours, "program": program}
+MAKERS: dict[str, Callable[..., NextStep]] = {
+    "suggest_retry": suggest_retry,
+    "suggest_command": suggest_command,
+    "suggest_external": suggest_external,
+}
 KNOWN = {" ".join(path): command for path, command in commands()}
 PROGRAMS = {"orchestrator", "${EDITOR:-vi}", "chmod", "kubectl", "ls", "pipx", "ssh", "sftp"}
 VARIABLE = {
@@ -127,14 +131,14 @@ def step(found: Found) -> NextStep:
 def test_a_next_step_runs_as_printed(found: Found) -> None:
     if found.words[:1] == ("--host-timeout",):
         found = replace(found, words=("--host-timeout", "300"))
-    if found.maker == "again":
+    if found.maker == "suggest_retry":
         for command in OF.get(
             "".join(found.words[:1]), ("restore -i prod.yml --snapshot backup.db", "apply restore.plan")
         ):
             typed(step(found).line("prod.yml", command.split()))
         return
     line = step(found).line("prod.yml")
-    if found.maker == "ours" or found.words[0] == "orchestrator":
+    if found.maker == "suggest_command" or found.words[0] == "orchestrator":
         typed(line)
     else:
         assert found.words[0] in PROGRAMS
@@ -169,13 +173,15 @@ def test_prose_is_not_typed(line: str) -> None:
 
 
 def test_values_are_quoted() -> None:
-    assert ours("resume", "r1").line("my cluster.yml") == "orchestrator resume -i 'my cluster.yml' r1"
-    assert program("${EDITOR:-vi}", "+3", "a b.yml").line("") == "${EDITOR:-vi} +3 'a b.yml'"
-    assert again("--confirm", "prod-1").line("", ["apply", "a b"]) == "orchestrator apply 'a b' --confirm prod-1"
+    assert suggest_command("resume", "r1").line("my cluster.yml") == "orchestrator resume -i 'my cluster.yml' r1"
+    assert suggest_external("${EDITOR:-vi}", "+3", "a b.yml").line("") == "${EDITOR:-vi} +3 'a b.yml'"
+    assert (
+        suggest_retry("--confirm", "prod-1").line("", ["apply", "a b"]) == "orchestrator apply 'a b' --confirm prod-1"
+    )
 
 
 def test_a_command_about_an_unknown_inventory_is_left_out() -> None:
-    assert ours("resume", "r1").line("") == ""
+    assert suggest_command("resume", "r1").line("") == ""
 
 
 def test_no_text_has_a_placeholder_for_the_inventory() -> None:

@@ -7,7 +7,7 @@ import hashlib
 import pytest
 
 from orchestrator.core.model.call import Exec, Script
-from orchestrator.core.model.plan import Look, Phase, Probe, Step
+from orchestrator.core.model.plan import Phase, Probe, Query, Step
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.scripts import Scripts, used_by
 from tests.support.builders import plan, scripts
@@ -16,7 +16,7 @@ TEXTS = {name: f"# {name}" for name in ("act.sh", "asked.sh", "needed.sh", "seen
 
 
 def probe(file: str) -> Probe:
-    return Probe(looks=(Look(host="m", call=Script(file=file)), Look(host="m", call=Exec(argv=("true",)))))
+    return Probe(looks=(Query(host="m", call=Script(file=file)), Query(host="m", call=Exec(argv=("true",)))))
 
 
 def test_a_plan_carries_all_that_it_names_and_no_more() -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from orchestrator.core.text import count, duration, listed, one_per_line, printable, size
+from orchestrator.core.text import format_duration, format_size, join_names, one_per_line, pluralize, printable
 
 
 @pytest.mark.parametrize(
@@ -19,7 +19,7 @@ from orchestrator.core.text import count, duration, listed, one_per_line, printa
     ],
 )
 def test_size(size_bytes: int, words: str) -> None:
-    assert size(size_bytes) == words
+    assert format_size(size_bytes) == words
 
 
 @pytest.mark.parametrize(
@@ -37,17 +37,17 @@ def test_size(size_bytes: int, words: str) -> None:
     ],
 )
 def test_duration(seconds: float, words: str) -> None:
-    assert duration(seconds) == words
+    assert format_duration(seconds) == words
 
 
 def test_count() -> None:
-    assert (count(1, "key"), count(0, "key"), count(100_321, "key")) == ("1 key", "0 keys", "100,321 keys")
+    assert (pluralize(1, "key"), pluralize(0, "key"), pluralize(100_321, "key")) == ("1 key", "0 keys", "100,321 keys")
 
 
 def test_listed() -> None:
     names = [f"h{number}" for number in range(9)]
-    assert listed(names[:6]) == "h0, h1, h2, h3, h4, h5"
-    assert listed(names) == "h0, h1, h2 and 6 more"
+    assert join_names(names[:6]) == "h0, h1, h2, h3, h4, h5"
+    assert join_names(names) == "h0, h1, h2 and 6 more"
 
 
 def test_printable() -> None:

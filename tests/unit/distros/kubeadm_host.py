@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from orchestrator.core.hosts.view import MasterView
+from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.inventory import Host, Role
 from orchestrator.distros import KUBEADM
 from tests.unit.distros.pods import part, pod_facts
@@ -31,7 +31,7 @@ def host() -> Host:
 REST = {f"{name}.yaml": part(name) for name in ("kube-apiserver", "kube-controller-manager", "kube-scheduler")}
 
 
-def read(files: dict[str, str] | None = None, units: str = RUNNING, **more: str) -> MasterView:
+def read(files: dict[str, str] | None = None, units: str = RUNNING, **more: str) -> HostFacts:
     """A master with kubeadm's manifests, some of them changed or added."""
     facts = pod_facts({"etcd.yaml": manifest()} | REST | (files or {}))
     return KUBEADM.read_host(host(), facts | {"units": units} | more, 0.0)

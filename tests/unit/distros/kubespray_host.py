@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from orchestrator.core.hosts.view import MasterView
+from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.inventory import Host, Role
 from orchestrator.distros import KUBEADM
 from tests.unit.distros.pods import part, pod_facts
@@ -64,7 +64,7 @@ def unit(*words: str) -> str:
 
 def read(
     role: Role = Role.MASTER, units: tuple[str, ...] = ("etcd", "kubelet"), files: dict[str, str] = CONTROL, **more: str
-) -> MasterView:
+) -> HostFacts:
     host = Host(name="node1", role=role, address="10.50.0.11", node="node1")
     states = "\n\n".join(f"Id={name}.service\nLoadState=loaded\nActiveState=active" for name in units)
     unit_facts = {"etcd_unit": unit("/usr/local/bin/etcd"), "etcd_environment_1": ENV, "units": states}

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from orchestrator.core.hosts.view import MasterView
+from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.inventory import Host, Role
 from orchestrator.distros import SYSTEMD
 
@@ -49,12 +49,12 @@ def host(role: Role = Role.MASTER) -> Host:
 
 def read(
     role: Role = Role.MASTER, there: tuple[str, ...] = HERE, facts: dict[str, str] | None = None, **more: str
-) -> MasterView:
+) -> HostFacts:
     states = "\n\n".join(f"Id={unit}\nLoadState=loaded\nActiveState=active" for unit in there)
     given = {"etcd_unit": DEBIAN, "etcd_environment_1": text("etcd.default"), "owner": "101:102\n", "units": states}
     return SYSTEMD.read_host(host(role), given | (facts or {}) | more, 0.0)
 
 
-def fault(view: MasterView) -> str:
+def fault(view: HostFacts) -> str:
     (found,) = view.faults
     return found.what

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from orchestrator.core.hosts.network import parse_names, parse_own_addresses, parse_routed_addresses
-from orchestrator.distros.common import parse_units, parse_versions
-from orchestrator.distros.member_answers import parse_trust
+from orchestrator.core.hosts.parse_host import parse_units, parse_versions
+from orchestrator.core.hosts.parse_member import parse_trust
 
 TRIE = """Local:
   +-- 0.0.0.0/0 3 0 5

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from orchestrator.core.hosts.view import MemberView
+from orchestrator.core.hosts.host_facts import MemberFacts
 from orchestrator.core.inventory.inventory import Role
 from orchestrator.distros import KUBEADM, KUBLR, SYSTEMD
 from orchestrator.distros.host_files import together
@@ -51,7 +51,7 @@ def test_kublr() -> None:
 
 
 def test_master_without_any_configuration_has_the_usual_files() -> None:
-    view = replace(kubeadm.read(), member=MemberView(), pods=())
+    view = replace(kubeadm.read(), member=MemberFacts(), pods=())
     assert "/etc/kubernetes" in KUBEADM.files(kubeadm.host(), view)
 
 

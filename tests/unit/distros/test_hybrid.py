@@ -10,12 +10,12 @@ import pytest
 from orchestrator.core.checks import check_all
 from orchestrator.core.hosts.etcd_config import Tls
 from orchestrator.core.hosts.etcd_tools import Tool, ToolPlace
-from orchestrator.core.hosts.view import ApiServer, MasterView
+from orchestrator.core.hosts.host_facts import ApiServerFacts, HostFacts
 from orchestrator.core.inventory.declared import Restart
 from orchestrator.core.inventory.inventory import Host, Inventory, Role
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.finding import Severity
-from orchestrator.core.model.outcome import ActRecord, ActState
+from orchestrator.core.model.outcome import ActionRecord, ActionState
 from orchestrator.core.model.plan import Order, Phase
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.plans.master import masters_of
@@ -39,7 +39,7 @@ def test_etcd_is_a_unit_beside_the_pods_of_the_control_plane() -> None:
     assert (etcd.member, etcd.member_path, etcd.token) == ("etcd1", "/var/lib/etcd/member", "k8s_etcd")
     assert (etcd.program, etcd.image, etcd.election_ms) == ("/usr/local/bin/etcd", "", 5000)
     assert etcd.peer_tls == Tls(f"{SSL}/ca.pem", f"{SSL}/member-node1.pem", f"{SSL}/member-node1-key.pem")
-    assert view.api == ApiServer()
+    assert view.api == ApiServerFacts()
 
 
 def test_what_starts_etcd_is_told() -> None:
@@ -50,9 +50,9 @@ def test_what_starts_etcd_is_told() -> None:
 
 def test_hosts_with_etcd_alone_and_with_an_api_server_alone() -> None:
     alone = read(units=("etcd",), files={})
-    assert (alone.faults, alone.api.is_there) == ((), False)
+    assert (alone.faults, alone.api.is_installed) == ((), False)
     api = read(Role.API, units=("kubelet",))
-    assert (api.faults, api.api.is_there, api.member.config) == ((), True, None)
+    assert (api.faults, api.api.is_installed, api.member.config) == ((), True, None)
     (fault,) = read(Role.API, units=("kubelet",), files={}).faults
     assert fault.what == f"no file in {FOLDER} runs kube-apiserver"
 
@@ -102,17 +102,17 @@ def test_a_script_that_cannot_be_understood_is_named(script: str, what: str) -> 
 API = Host(name="api-1", role=Role.API, address="10.20.0.31", node="api-1")
 
 
-def cluster(*, apart: bool) -> tuple[Inventory, dict[str, MasterView]]:
+def cluster(*, apart: bool) -> tuple[Inventory, dict[str, HostFacts]]:
     """Three masters with etcd's unit; their API servers beside it, or one on a host of its own."""
     declared, views = builders.inventory(restart=Restart.NONE), builders.masters(quorum=True)
     tool = Tool(ToolPlace.HOST, "/usr/local/bin/etcdutl", "3.5.25")
     units = {"etcd.service": "active"} | ({} if apart else {"kublr-kubelet.service": "active"})
-    own = {"pods": (), "is_there": False} if apart else {"pods": tuple(pod for pod in PODS if pod.part != "etcd")}
+    own = {"pods": (), "is_installed": False} if apart else {"pods": tuple(pod for pod in PODS if pod.part != "etcd")}
     views = {name: altered(view, tools=(tool,), units=units, **own) for name, view in views.items()}
     if apart:
         declared = declared.model_copy(update={"hosts": (*declared.hosts, API)})
         pods = tuple(pod for pod in PODS if pod.part != "etcd")
-        views["api-1"] = altered(MasterView("api-1"), units={"kubelet.service": "active"}, systemd=True, pods=pods)
+        views["api-1"] = altered(HostFacts("api-1"), units={"kubelet.service": "active"}, systemd=True, pods=pods)
     return declared, views
 
 
@@ -189,7 +189,7 @@ def test_hosts_without_a_member_are_asked_for_the_nodes_of_workers() -> None:
 
 
 def test_a_start_does_not_wait_for_a_quorum() -> None:
-    start = KUBEADM.start(API, altered(MasterView("api-1"), units={"etcd.service": "inactive"}))
+    start = KUBEADM.start(API, altered(HostFacts("api-1"), units={"etcd.service": "inactive"}))
     assert (start.argv, start.leaves_daemon) == (("systemctl", "start", "--no-block", "etcd.service"), True)
 
 
@@ -201,7 +201,7 @@ BACK = "20261122t040000z-aaaa"
 def undone(*begun: str) -> Undone:
     """A run that has stopped hosts apart, to be undone."""
     declared, views = cluster(apart=True)
-    records = {host: [ActRecord(step, 1, ActState.ENDED, 0) for step in begun] for host in views}
+    records = {host: [ActionRecord(step, 1, ActionState.ENDED, 0) for step in begun] for host in views}
     return Undone(
         plan=builders.plan(declared, views, strategy="manual"),
         inventory=declared,

@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from orchestrator.core.hosts.etcd_config import EtcdConfig, Tls
-from orchestrator.core.hosts.view import ApiServer, Claim, Disk, MasterView
+from orchestrator.core.hosts.host_facts import ApiServerFacts, Claim, Disk, HostFacts
 from orchestrator.core.inventory.declared import Units
 from orchestrator.core.inventory.inventory import Host, Role
 from orchestrator.distros import DISTROS, KUBLR
@@ -28,7 +28,7 @@ PKI = "/etc/kubernetes/pki/etcd"
 OURS = '{"run":"r1","attempt":"2-ab","laptop":"ana@x","taken_at_utc":"2026-11-22T03:10:07Z"}'
 
 
-def etcd_of(view: MasterView) -> EtcdConfig:
+def etcd_of(view: HostFacts) -> EtcdConfig:
     assert view.member.config is not None
     return view.member.config
 
@@ -134,7 +134,7 @@ def test_a_volume_that_is_not_there() -> None:
 
 
 def test_what_all_masters_must_share_is_hashed() -> None:
-    api = ApiServer(client_ca="/ca.crt", service_account_keys=("/sa.pub",), encryption="/encryption.yaml")
+    api = ApiServerFacts(client_ca="/ca.crt", service_account_keys=("/sa.pub",), encryption="/encryption.yaml")
     look = KUBLR.look_at_volume(host(Role.MASTER), replace(read(), api=api))
     assert look is not None
     assert look.values["shared"] == ("/ca.crt", "/sa.pub", "/encryption.yaml")
@@ -198,8 +198,8 @@ def test_the_stream_of_kublr_validate(stream: str, path: str) -> None:
 @pytest.mark.parametrize(("word", "port"), [("--secure-port=443", 443), ("--v=2", 6443), ("--secure-port=", 6443)])
 def test_the_port_of_the_api_server(word: str, port: int) -> None:
     pod = f"/etc/kubernetes/manifests/api.manifest\n{part('kube-apiserver', word)}"
-    assert read(static_pod_2=pod).api == ApiServer(port=port)
-    assert read().api == ApiServer(), "whatever the vendor's pod starts"
+    assert read(static_pod_2=pod).api == ApiServerFacts(port=port)
+    assert read().api == ApiServerFacts(), "whatever the vendor's pod starts"
 
 
 @pytest.mark.parametrize(
@@ -267,7 +267,7 @@ def test_the_looks_name_this_hosts_own_paths() -> None:
     }.items() <= volume.values.items()
 
 
-def master() -> tuple[Host, MasterView]:
+def master() -> tuple[Host, HostFacts]:
     return inventory().masters[0], masters()["master-1"]
 
 

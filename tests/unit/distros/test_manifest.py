@@ -8,8 +8,8 @@ import pytest
 import yaml
 
 from orchestrator.core.hosts.etcd_config import NO_QUOTA_BYTES, QUOTA_BYTES, EtcdConfig, Tls
-from orchestrator.core.hosts.questions import client_values
-from orchestrator.core.hosts.view import ApiServer
+from orchestrator.core.hosts.host_facts import ApiServerFacts
+from orchestrator.core.hosts.queries import client_values
 from orchestrator.distros.manifest import parse_manifest, read_api
 from orchestrator.distros.pod import ManifestError
 from orchestrator.distros.static_pods import read_pods
@@ -261,7 +261,7 @@ def api_pod(*words: str) -> str:
     return yaml.safe_dump({"kind": "Pod", "metadata": {"namespace": "kube-system"}, "spec": spec})
 
 
-def api(text: str) -> ApiServer:
+def api(text: str) -> ApiServerFacts:
     return read_api(read_pods(host(), pod_facts({"any.name": text}))[0])
 
 
@@ -277,16 +277,16 @@ def test_what_api_servers_must_share() -> None:
         "--secure-port",
         "7443",
     )
-    assert api(text) == ApiServer(
+    assert api(text) == ApiServerFacts(
         port=7443,
         client_ca="/etc/kubernetes/pki/ca.crt",
         service_account_keys=tuple(f"/etc/kubernetes/pki/{name}" for name in ("sa.pub", "old.pub", "sa.key")),
         encryption="/etc/kubernetes/pki/encryption.yaml",
         etcd_prefix="/kubernetes.io",
     )
-    assert api(api_pod()) == ApiServer()
+    assert api(api_pod()) == ApiServerFacts()
 
 
 @pytest.mark.parametrize("text", ["", "no: pod", "{", "kind: Pod\nspec: {containers: [{name: haproxy}]}"])
 def test_a_file_without_an_api_server(text: str) -> None:
-    assert api(text) == ApiServer(is_there=False)
+    assert api(text) == ApiServerFacts(is_installed=False)

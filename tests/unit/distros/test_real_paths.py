@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+from orchestrator.core.hosts.parse_host import at_real_paths
 from orchestrator.core.inventory.inventory import Role
 from orchestrator.core.plans.master import masters_of
-from orchestrator.distros.common import at_real_paths
 from tests.support import builders
 
 

@@ -6,7 +6,7 @@ import pytest
 
 from orchestrator.core.hosts.etcd_config import EtcdConfig, Tls
 from orchestrator.core.hosts.etcd_tools import Tool, ToolPlace
-from orchestrator.core.hosts.view import ApiServer, MasterView
+from orchestrator.core.hosts.host_facts import ApiServerFacts, HostFacts
 from orchestrator.core.inventory.declared import Restart, Units
 from orchestrator.core.inventory.inventory import Host, Role
 from orchestrator.core.model.call import Exec, Script
@@ -108,11 +108,11 @@ def test_an_api_server_beside_it_and_one_on_a_host_of_its_own() -> None:
         "/usr/bin/kube-apiserver", "--secure-port=6444", "--client-ca-file", "/pki/ca.crt", "--etcd-prefix=kube"
     )
     view = read(api_unit=unit, listens="22\n6444\n")
-    assert (view.api.is_there, view.api.port, view.machine.listens) == (True, 6444, frozenset((22, 6444)))
-    assert view.api == ApiServer(port=6444, client_ca="/pki/ca.crt", etcd_prefix="/kube")
-    assert not read(there=HERE[:1]).api.is_there
+    assert (view.api.is_installed, view.api.port, view.machine.listens) == (True, 6444, frozenset((22, 6444)))
+    assert view.api == ApiServerFacts(port=6444, client_ca="/pki/ca.crt", etcd_prefix="/kube")
+    assert not read(there=HERE[:1]).api.is_installed
     alone = read(Role.API, HERE[1:], api_unit=unit)
-    assert (alone.member.config, alone.api.is_there, alone.faults) == (None, True, ())
+    assert (alone.member.config, alone.api.is_installed, alone.faults) == (None, True, ())
     assert "kube-apiserver.service" in fault(read(Role.API, ()))
 
 
@@ -178,8 +178,10 @@ def planned() -> dict[PhaseName, Phase]:
     declared = declared.model_copy(update={"hosts": (*declared.hosts, alone)})
     tool = Tool(ToolPlace.HOST, "/usr/bin/etcdutl", "3.5.21")
     units = {"etcd.service": "active", "kube-apiserver.service": "not-found"}
-    views = {name: altered(view, tools=(tool,), units=units, is_there=False, port=6443) for name, view in views.items()}
-    views["api-1"] = altered(MasterView("api-1"), units=dict.fromkeys(HERE[1:], "active"), systemd=True)
+    views = {
+        name: altered(view, tools=(tool,), units=units, is_installed=False, port=6443) for name, view in views.items()
+    }
+    views["api-1"] = altered(HostFacts("api-1"), units=dict.fromkeys(HERE[1:], "active"), systemd=True)
     way = strategy_of("manual", snapshot_facts(), masters_of(declared, views, RUN), SYSTEMD, RUN)
     phases = Restore(declared, views, SYSTEMD, way, RUN, LAPTOP).phases()
     return {phase.name: phase for phase in phases}

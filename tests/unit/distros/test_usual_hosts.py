@@ -12,8 +12,8 @@ from orchestrator.core.checks.members import members_fit
 from orchestrator.core.hosts.etcd_config import EtcdConfig
 from orchestrator.core.hosts.hostsfile import peer_names
 from orchestrator.core.hosts.network import api_addresses, peer_address, peer_addresses
+from orchestrator.core.hosts.parse_host import read_volume
 from orchestrator.core.model.step_name import PhaseName
-from orchestrator.distros.common import read_volume
 from orchestrator.distros.pod import Container
 from tests.support.builders import altered, etcd_of, inventory, masters, plan
 from tests.unit.distros.systemd_host import fault, host, read, text, told

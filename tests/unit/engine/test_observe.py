@@ -6,7 +6,7 @@ import pytest
 
 from orchestrator.core.model.outcome import Failure, Output
 from orchestrator.engine.observe import _offset, refuse_silent
-from orchestrator.errors import LoginError, OrchestratorError, UnreachableError, again, ours
+from orchestrator.errors import LoginError, OrchestratorError, UnreachableError, suggest_command, suggest_retry
 
 
 def silent(failure: Failure, detail: str = "") -> Output:
@@ -35,7 +35,7 @@ def test_masters_without_an_answer(
     assert said[0].startswith("master-0: why") if len(outputs) == 1 else said[:-1] == [heading, *lines]
     assert remedy in raised.value.message
     assert "connection" not in raised.value.message or remedy == "--without HOST"
-    assert raised.value.next_step == ours("check")
+    assert raised.value.next_step == suggest_command("check")
 
 
 def test_a_slow_master_is_not_taken_for_a_lost_one() -> None:
@@ -43,7 +43,7 @@ def test_a_slow_master_is_not_taken_for_a_lost_one() -> None:
     with pytest.raises(UnreachableError, match="overloaded") as raised:
         refuse_silent({"master-1": slow})
     assert "--without" not in raised.value.message
-    assert raised.value.next_step == again("--host-timeout", "1500")
+    assert raised.value.next_step == suggest_retry("--host-timeout", "1500")
 
 
 @pytest.mark.parametrize(

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from tools.bench.slow_line import questions
+from tools.bench.slow_link import count_sequential_requests
 from tools.bench.traced import Call, round_trips, seconds
 
 
@@ -29,4 +29,4 @@ def test_parallel_calls_count_once_and_starting_a_shell_counts(tmp_path: Path) -
 
 def test_proxy_counts_scripts_that_are_a_round_trip_apart() -> None:
     parallel, heartbeat, too_late = [(1.0, 4000), (1.1, 4000)], (1.8, 60), (9.0, 4000)
-    assert questions([*parallel, heartbeat, (2.5, 4000), too_late], 0.0, 5.0, 0.6) == 2
+    assert count_sequential_requests([*parallel, heartbeat, (2.5, 4000), too_late], 0.0, 5.0, 0.6) == 2

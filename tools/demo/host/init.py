@@ -38,7 +38,7 @@ def main() -> None:
         while os.wait()[0] != sshd.pid:
             pass
     finally:
-        end_descendants()
+        kill_descendants()
 
 
 def _exit_on_signal(number: int, _: object) -> None:
@@ -56,7 +56,7 @@ def die_with_parent(number: int) -> None:
     LIBC.prctl(PR_SET_PDEATHSIG, number, 0, 0, 0)
 
 
-def end_descendants() -> None:
+def kill_descendants() -> None:
     """Send SIGKILL to every process that descends from this one, until none is left."""
     while children := descendants(os.getpid()):
         for pid in children:

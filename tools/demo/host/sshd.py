@@ -22,7 +22,7 @@ from typing import Any
 import asyncssh
 
 MAX_SESSIONS = 10
-PIECE_BYTES = 256 * 1024
+CHUNK_BYTES = 256 * 1024
 
 _DISCONNECT_ERRORS = (asyncssh.Error, BrokenPipeError, ConnectionError)
 
@@ -107,7 +107,7 @@ async def _copy_input(source: asyncssh.SSHReader[bytes], target: asyncio.StreamW
     """Copy the client's input to the child's stdin, until EOF or until the client disconnects."""
     with suppress(*_DISCONNECT_ERRORS):
         try:
-            while chunk := await source.read(PIECE_BYTES):
+            while chunk := await source.read(CHUNK_BYTES):
                 target.write(chunk)
                 await target.drain()
         finally:
@@ -117,13 +117,13 @@ async def _copy_input(source: asyncssh.SSHReader[bytes], target: asyncio.StreamW
 async def _copy_output(descriptor: int, target: asyncssh.SSHWriter[bytes]) -> None:
     """Copy the child's output to the client, and close the pipe on EOF or cancellation."""
     loop = asyncio.get_running_loop()
-    source = asyncio.StreamReader(limit=PIECE_BYTES)
+    source = asyncio.StreamReader(limit=CHUNK_BYTES)
     transport, _ = await loop.connect_read_pipe(
         lambda: asyncio.StreamReaderProtocol(source), os.fdopen(descriptor, "rb", buffering=0)
     )
     with suppress(*_DISCONNECT_ERRORS):
         try:
-            while chunk := await source.read(PIECE_BYTES):
+            while chunk := await source.read(CHUNK_BYTES):
                 target.write(chunk)
                 await target.drain()
         finally:

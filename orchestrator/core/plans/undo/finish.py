@@ -18,8 +18,8 @@ from orchestrator.core.plans.undo.phases import (
     undo_phase,
 )
 from orchestrator.core.plans.undo.target import Undone
-from orchestrator.core.text import size
-from orchestrator.errors import RefusedError, ours
+from orchestrator.core.text import format_size
+from orchestrator.errors import RefusedError, suggest_command
 
 
 class NothingLeftError(RefusedError):
@@ -35,7 +35,7 @@ def finish(undone: Undone) -> tuple[Phase, ...]:
     if undone.plan.kind != "join":  # a join does not wait for other masters that are to join
         _refuse_open(undone)
     if not any(left.paths for by_host in (undone.left, *undone.others.values()) for left in by_host.values()):
-        raise NothingLeftError(f"run {undone.plan.run} has nothing left to delete", ours("runs"))
+        raise NothingLeftError(f"run {undone.plan.run} has nothing left to delete", suggest_command("runs"))
     steps = tuple(step for master in masters for step in (*_removals(undone, master), release_step(master)))
     return (
         claim_phase(undone, masters, takes_over=False),
@@ -52,7 +52,7 @@ def _refuse_open(undone: Undone) -> None:
         if live is None or not live.has_quorum or {live.cluster_id} != clusters:
             raise RefusedError(
                 f"{host.name} was left out, and has not rejoined the restored cluster; let it join, then finish",
-                ours("join", host.name),
+                suggest_command("join", host.name),
             )
 
 
@@ -63,7 +63,7 @@ def _removals(undone: Undone, master: Master) -> Iterable[Step]:
         left, then = by_host[master.name], replace(master, run=run)
         is_whole = left.kept == "whole"
         for path, size_bytes in left.paths:
-            title = f"delete {path} ({size(size_bytes)})"
+            title = f"delete {path} ({format_size(size_bytes)})"
             if is_whole and path == then.kept:
                 name = part_of(StepName.RELEASE_UNKEEP, run) if run in undone.others else StepName.RELEASE_UNKEEP
                 yield _unkeep(name, then, title)

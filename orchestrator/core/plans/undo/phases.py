@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 
 from orchestrator.core import timeouts
-from orchestrator.core.hosts.questions import peer_values
+from orchestrator.core.hosts.queries import peer_values
 from orchestrator.core.inventory.declared import VolumesHook
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.header import Values
@@ -22,7 +22,7 @@ from orchestrator.core.plans.services import release_order, start_member
 from orchestrator.core.plans.steps import all_of, is_ours, one, script_step
 from orchestrator.core.plans.undo.target import Undone
 from orchestrator.core.plans.volumes import Occasion, hook_note, hook_steps, pause_step
-from orchestrator.errors import RefusedError, again
+from orchestrator.errors import RefusedError, suggest_retry
 
 PUT_BACK = "put the old data back, if the run has set it aside"
 
@@ -36,7 +36,7 @@ def refuse_way_back(undone: Undone) -> None:
             raise RefusedError(
                 f"{host.name} was left out, but has etcd data again: it would corrupt the old data of the others; "
                 "power it off, and remove its disk before it starts again",
-                again(),
+                suggest_retry(),
             )
 
 

@@ -21,8 +21,8 @@ from orchestrator.core.plans.undo.phases import (
 )
 from orchestrator.core.plans.undo.target import Undone
 from orchestrator.core.plans.workers import Workers, for_rollback, outlives
-from orchestrator.core.text import listed
-from orchestrator.errors import RefusedError, ours
+from orchestrator.core.text import join_names
+from orchestrator.errors import RefusedError, suggest_command
 
 
 def rollback(undone: Undone) -> tuple[Phase, ...]:
@@ -56,7 +56,9 @@ def check_rollback(plan: Plan, superseded_by: Sequence[str]) -> Iterator[Finding
         remedy = "restore another snapshot instead; if the old data is good: --override old-quorum"
         yield block("old-quorum", "", what, remedy, can_override=True)
     if superseded_by:
-        what = f"later restores have superseded run {plan.run}: {listed(superseded_by)}; their data would be replaced"
+        what = (
+            f"later restores have superseded run {plan.run}: {join_names(superseded_by)}; their data would be replaced"
+        )
         remedy = f"roll back run {superseded_by[-1]} first; to go back in one step: --override superseded"
         yield block("superseded", "", what, remedy, can_override=True)
 
@@ -67,9 +69,9 @@ def _refuse_lost(undone: Undone) -> None:
     undone.require_old_data(is_set_aside=True)
     if undone.without_data and len(undone.with_data) <= (len(undone.masters) + len(undone.inventory.left_out)) // 2:
         empty = [master.name for master in undone.without_data]
-        names = listed(empty + [host.name for host in undone.inventory.left_out])
+        names = join_names(empty + [host.name for host in undone.inventory.left_out])
         raise RefusedError(
-            f"no old data on {names}: the other masters are not a quorum; restore a snapshot", ours("status")
+            f"no old data on {names}: the other masters are not a quorum; restore a snapshot", suggest_command("status")
         )
 
 

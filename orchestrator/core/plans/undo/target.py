@@ -7,11 +7,11 @@ from dataclasses import dataclass, field, replace
 
 from orchestrator.core import timeouts
 from orchestrator.core.hosts.distro import Distro
-from orchestrator.core.hosts.view import Claim, MasterView
+from orchestrator.core.hosts.host_facts import Claim, HostFacts
 from orchestrator.core.inventory.declared import Restart
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.call import Script
-from orchestrator.core.model.outcome import ActRecord, ActState
+from orchestrator.core.model.outcome import ActionRecord, ActionState
 from orchestrator.core.model.plan import Estimate, Order, Phase, Plan, Probe
 from orchestrator.core.model.step_name import PhaseName, StepName, phase_of, step_name
 from orchestrator.core.plans.master import ApiHost, Master, api_hosts_of, masters_of
@@ -21,9 +21,9 @@ from orchestrator.core.plans.steps import equal, folder_of, look
 from orchestrator.core.plans.summary import UPLINK_BYTES_PER_S, estimate, never_start
 from orchestrator.core.runs.down import Down
 from orchestrator.core.runs.late import late_masters
-from orchestrator.core.text import listed
+from orchestrator.core.text import join_names
 from orchestrator.core.timeouts import RESTART_S
-from orchestrator.errors import RefusedError, again, ours
+from orchestrator.errors import RefusedError, suggest_command, suggest_retry
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,11 +46,11 @@ class Undone:
 
     plan: Plan
     inventory: Inventory
-    views: Mapping[str, MasterView]
+    views: Mapping[str, HostFacts]
     distro: Distro
     run: str
     laptop: str
-    records: Mapping[str, Sequence[ActRecord]]
+    records: Mapping[str, Sequence[ActionRecord]]
     left: Mapping[str, Left]
     claims: Mapping[str, Claim] = field(default_factory=dict)
     holds: Mapping[str, str] = field(default_factory=dict)
@@ -106,14 +106,14 @@ class Undone:
                 raise RefusedError(
                     f"{master.name}: the old data of run {self.plan.run} is missing from {self.before(master).kept}; "
                     "mount its disk, put it back there, or restore a snapshot",
-                    ours("status"),
+                    suggest_command("status"),
                 )
             if not is_set_aside and self.left[master.name].is_missing:
                 raise RefusedError(
                     f"{master.name}: the old data has disappeared from {master.etcd.data}: mount its disk. "
                     f"If the disk is lost, add --without {master.name}, "
                     f"or create {master.etcd.member_path} to start etcd without data",
-                    again(),
+                    suggest_retry(),
                 )
 
     def is_behind(self, master: Master) -> bool:
@@ -129,7 +129,7 @@ class Undone:
     @property
     def pause_answered(self) -> bool:
         return any(
-            record.step == StepName.VOLUMES_PAUSE and record.state is ActState.ENDED
+            record.step == StepName.VOLUMES_PAUSE and record.state is ActionState.ENDED
             for records in self.records.values()
             for record in records
         )
@@ -137,7 +137,7 @@ class Undone:
     def begun(self, phase: PhaseName) -> bool:
         """Whether any step of that phase has begun on any host."""
         return any(
-            phase_of(record.step) is phase and record.state is not ActState.WAITING
+            phase_of(record.step) is phase and record.state is not ActionState.WAITING
             for records in self.records.values()
             for record in records
         )
@@ -145,7 +145,7 @@ class Undone:
     def has_begun(self, step: StepName, host: str) -> bool:
         """Whether that step has begun on that host."""
         records = self.records.get(host, ())
-        return any(step_name(record.step) is step and record.state is not ActState.WAITING for record in records)
+        return any(step_name(record.step) is step and record.state is not ActionState.WAITING for record in records)
 
     def hosts_of(self, name: StepName) -> tuple[str, ...]:
         """The hosts on which the run's plan has a step of that name."""
@@ -171,7 +171,7 @@ class Undone:
     def refused(self, what: str, command: str) -> RefusedError:
         """The error for an undo that does not fit. ``command`` is the one to use instead."""
         run = self.plan.run
-        return RefusedError(f"run {run} {what}", ours(command, run))
+        return RefusedError(f"run {run} {what}", suggest_command(command, run))
 
     # --- looks ----------------------------------------------------------------------------------------
 
@@ -215,7 +215,7 @@ class Undone:
         return equal(masters, expect, serving=not old)
 
 
-def with_member_paths(views: Mapping[str, MasterView], plan: Plan) -> dict[str, MasterView]:
+def with_member_paths(views: Mapping[str, HostFacts], plan: Plan) -> dict[str, HostFacts]:
     """The views, with the member folders that the run had found. A look finds none while the data is set aside."""
     found = dict(views)
     for fact in plan.facts:
@@ -232,7 +232,7 @@ def lost_by_undo(kind: str, undone: Undone) -> tuple[str, ...]:
     if kind == "finish" and undone.plan.kind == "join":
         return ("the data of the failed member; the member that replaced it is proven first",)
     if kind == "finish":
-        names = listed([name for name, left in undone.others.items() if any(it.paths for it in left.values())])
+        names = join_names([name for name, left in undone.others.items() if any(it.paths for it in left.values())])
         others = (f"the files and kept data of earlier runs that were undone or replaced: {names}",) if names else ()
         if undone.plan.is_undo:
             return (f"the data that run {run} has set aside", *others)
@@ -246,7 +246,7 @@ def lost_by_undo(kind: str, undone: Undone) -> tuple[str, ...]:
         _back(undone, newest or restored.revision),
         "not undone: what controllers have done outside etcd since, such as volumes and load balancers",
     ]
-    if empty := listed([master.name for master in undone.without_data]):
+    if empty := join_names([master.name for master in undone.without_data]):
         texts.append(
             f"{empty} had no old data, and gets an empty volume: it is started once the others have a quorum, but "
             "rejoins only with `orchestrator join`"

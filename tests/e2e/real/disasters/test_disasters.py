@@ -10,8 +10,8 @@ from pathlib import Path
 
 from tests.e2e.lab.commands import each, run
 from tests.e2e.lab.hosts import Host
-from tests.e2e.lab.laptop import Ended, Laptop
-from tests.e2e.real.cluster import Real
+from tests.e2e.lab.laptop import FinishedCommand, Laptop
+from tests.e2e.real.cluster import RealCluster
 from tests.e2e.real.images import HOST_IMAGE
 from tests.e2e.real.scene import Scene
 from tests.support.age_keys import make_age_key
@@ -62,7 +62,7 @@ def test_salvage_recovers_cluster_without_quorum_or_backup(scene: Scene, laptop:
     scene.assert_as_before()
 
 
-def assert_succeeded(ended: Ended) -> None:
+def assert_succeeded(ended: FinishedCommand) -> None:
     assert ended.code == 0, ended
 
 
@@ -70,13 +70,13 @@ def confirmed(scene: Scene) -> tuple[str, ...]:
     return ("--confirm", scene.real.machines.name)
 
 
-def next_command(ended: Ended) -> str:
+def next_command(ended: FinishedCommand) -> str:
     """Return the arguments of the next command that a successful run suggests."""
     (line,) = (line for line in ended.out.splitlines() if line.startswith("next "))
     return line.partition(" orchestrator ")[2]
 
 
-def reset(real: Real, host: Host) -> None:
+def reset(real: RealCluster, host: Host) -> None:
     """Wipe the host to the state of a new machine with the same packages."""
     real.machines.exec(host.name, ["kubeadm", "reset", "--force", "--skip-phases=remove-etcd-member"])
     if real.layout.etcd_is_unit:
@@ -85,7 +85,7 @@ def reset(real: Real, host: Host) -> None:
     real.machines.exec(host.name, ["sh", "-c", f"rm -rf {' '.join(paths[:-1])} {paths[-1]}/*; systemctl daemon-reload"])
 
 
-def empty_disk(real: Real, host: Host) -> None:
+def empty_disk(real: RealCluster, host: Host) -> None:
     """Delete the etcd data of a powered-off machine, as if it had a new disk."""
     container, data = real.machines.container(host.name), f"{real.layout.data}/member"
     run(["docker", "run", "--rm", "--volumes-from", container, "--entrypoint", "rm", HOST_IMAGE, "-rf", data])

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from tests.e2e.lab.commands import LabError
-from tests.e2e.lab.laptop import Ended, Laptop
+from tests.e2e.lab.laptop import FinishedCommand, Laptop
 from tests.e2e.real.scene import NAMESPACE, Scene
 
 MANIFESTS = "/etc/kubernetes/manifests"
@@ -59,6 +59,6 @@ def _assert_only_stale_reads(scene: Scene, late: str) -> None:
         real.kubectl("delete", f"--raw=/api/v1/namespaces/{NAMESPACE}/configmaps/known-20", host=late)
 
 
-def _run_on_other_laptop(scene: Scene, homes: Path, command: str) -> Ended:
+def _run_on_other_laptop(scene: Scene, homes: Path, command: str) -> FinishedCommand:
     scene.expire_heartbeat()
     return Laptop(homes / "other", None).run(command, "-i", scene.real.inventory, "--confirm", scene.real.machines.name)

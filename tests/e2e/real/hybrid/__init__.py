@@ -14,7 +14,7 @@ from tests.e2e.lab.commands import each, wait
 from tests.e2e.lab.hosts import Host
 from tests.e2e.lab.pki import Authority, Pair
 from tests.e2e.real.build import Versions
-from tests.e2e.real.hosts import TIMEOUT_S, Hosts, Machines, say
+from tests.e2e.real.hosts import TIMEOUT_S, Hosts, Machines, log_progress
 from tests.e2e.real.kubeadm import ADMIN, join_nodes
 from tests.e2e.real.layout import Layout
 
@@ -36,7 +36,7 @@ _HEALTH = ("etcdctl", "--cacert", _CA, "--cert", _ADMIN[0], "--key", _ADMIN[1], 
 def bring_up(machines: Machines, versions: Versions, images: Path, *, in_docker: bool = False) -> None:
     """Install the cluster on booted hosts, and join all nodes."""
     hosts = machines.hosts
-    say("starting etcd's units")
+    log_progress("starting etcd's units")
     ca = Authority("etcd-ca")
     client = ca.issue("kube-apiserver-etcd-client")
     for host in hosts.control:

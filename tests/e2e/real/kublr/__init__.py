@@ -16,7 +16,7 @@ import yaml
 from tests.e2e.lab.commands import each, run, wait
 from tests.e2e.lab.hosts import DATA, Host
 from tests.e2e.real.build import Versions, programs
-from tests.e2e.real.hosts import ENDPOINT, REPOSITORY, TIMEOUT_S, Hosts, Machines, say
+from tests.e2e.real.hosts import ENDPOINT, REPOSITORY, TIMEOUT_S, Hosts, Machines, log_progress
 from tests.e2e.real.images import SANDBOX
 from tests.e2e.real.kubeadm import import_images, kubelet_configuration
 from tests.e2e.real.layout import Layout
@@ -64,12 +64,12 @@ def bring_up(machines: Machines, versions: Versions, images: Path) -> None:
     image = f"kublr.local/etcd:{versions.etcd}"
     with tempfile.TemporaryDirectory() as folder:
         etcd = _etcd_image(Path(folder), versions, image)
-        say("installing units, and the pods' images on every host")
+        log_progress("installing units, and the pods' images on every host")
         each(_HOSTS.all, lambda host: _provision(machines, host, versions))
         each(_HOSTS.all, lambda host: import_images(machines, host, images))
         each(MASTERS, lambda host: import_images(machines, host, etcd))
     first = MASTERS[0]
-    say("making certificates and manifests")
+    log_progress("making certificates and manifests")
     _configure_master(machines, versions, first)
     shared = {path: machines.read(first.name, path) for path in _SHARED}
     for master in MASTERS[1:]:
@@ -82,7 +82,7 @@ def bring_up(machines: Machines, versions: Versions, images: Path) -> None:
         MASTERS,
         lambda host: machines.write(host.name, f"{_MANIFESTS}/etcd.manifest", _etcd_manifest(machines, host, image)),
     )
-    say("starting the agent on every host")
+    log_progress("starting the agent on every host")
     each(_HOSTS.all, lambda host: machines.exec(host.name, ["systemctl", "enable", "--quiet", "--now", "kublr"]))
     each(MASTERS, lambda host: _wait_registered(machines, host))
 

@@ -9,7 +9,7 @@ import yaml
 from tests.e2e.lab.commands import each
 from tests.e2e.lab.laptop import Laptop
 from tests.e2e.real.kublr import ADMIN
-from tests.e2e.real.onlookers import outlived
+from tests.e2e.real.observers import outlived
 
 
 @pytest.fixture(autouse=True)

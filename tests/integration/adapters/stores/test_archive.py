@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from orchestrator.adapters.stores.archive import read_files, write_archive
-from orchestrator.core.snapshots.host_files import About, HostFile, Kind
+from orchestrator.core.backups.host_files import About, HostFile, Kind
 
 LABEL = "system_u:object_r:etc_t:s0"
 FILES = (

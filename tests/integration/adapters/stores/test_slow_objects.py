@@ -14,13 +14,13 @@ import pytest
 from orchestrator.adapters.stores import objects
 from orchestrator.adapters.stores.object_client import Limits
 from orchestrator.adapters.stores.objects import ObjectFiles
-from orchestrator.core.snapshots.backups import FileFacts
-from orchestrator.core.snapshots.locations import Objects
+from orchestrator.core.backups.catalog import FileFacts
+from orchestrator.core.backups.locations import Objects
 from orchestrator.errors import OrchestratorError
 from tests.support.ports import free_ports
-from tests.support.s3 import PIECE_BYTES, S3, Link, serving
+from tests.support.s3 import CHUNK_BYTES, S3, Link, serving
 
-CONTENT = random.Random(0).randbytes(16 * PIECE_BYTES)
+CONTENT = random.Random(0).randbytes(16 * CHUNK_BYTES)
 LONG_TIMEOUTS = Limits(pause_s=0.001)
 SHORT_TIMEOUTS = replace(LONG_TIMEOUTS, stalled_s=0.5)
 
@@ -43,7 +43,7 @@ async def download(s3: S3, limits: Limits, content: bytes = CONTENT) -> bytes:
 async def upload(directory: Path, limits: Limits, content: bytes = CONTENT) -> None:
     (directory / "part").write_bytes(content)
     sent = FileFacts(size_bytes=len(CONTENT), sha256=hashlib.sha256(CONTENT).hexdigest())
-    await ObjectFiles(Objects("s3", "b", ""), limits).add("a.db", directory / "part", sent, lambda _: None)
+    await ObjectFiles(Objects("s3", "b", ""), limits).store_companion("a.db", directory / "part", sent, lambda _: None)
 
 
 async def test_slow_but_steady_transfer_does_not_time_out(s3: S3, tmp_path: Path) -> None:
@@ -54,13 +54,13 @@ async def test_slow_but_steady_transfer_does_not_time_out(s3: S3, tmp_path: Path
 
 @pytest.mark.parametrize("stalls", [False, True])
 async def test_download_resumes_where_it_stopped(s3: S3, stalls: bool) -> None:
-    s3.downloads = [Link(most_bytes=6 * PIECE_BYTES, stalls=stalls)]
+    s3.downloads = [Link(max_bytes=6 * CHUNK_BYTES, stalls=stalls)]
     assert await download(s3, SHORT_TIMEOUTS) == CONTENT
     assert s3.offsets[-1] > len(CONTENT) / 2
 
 
 async def test_download_continues_after_library_retries_are_exhausted(s3: S3) -> None:
-    s3.downloads = [Link(most_bytes=3 * PIECE_BYTES), *[Link(status=503)] * 20, Link()]
+    s3.downloads = [Link(max_bytes=3 * CHUNK_BYTES), *[Link(status=503)] * 20, Link()]
     assert await download(s3, LONG_TIMEOUTS) == CONTENT
 
 
@@ -69,13 +69,13 @@ async def test_empty_object_is_downloaded(s3: S3) -> None:
 
 
 async def test_stalled_download_times_out(s3: S3) -> None:
-    s3.downloads = [Link(most_bytes=0, stalls=True)]
+    s3.downloads = [Link(max_bytes=0, stalls=True)]
     with pytest.raises(OrchestratorError, match=r"cannot read s3://b/a\.db: the download stalled; nothing arrived"):
         await download(s3, replace(SHORT_TIMEOUTS, give_up_s=0))
 
 
 async def test_download_fails_if_object_is_replaced(s3: S3) -> None:
-    s3.objects["a.db"], s3.downloads = CONTENT, [Link(most_bytes=3 * PIECE_BYTES, stalls=True)]
+    s3.objects["a.db"], s3.downloads = CONTENT, [Link(max_bytes=3 * CHUNK_BYTES, stalls=True)]
     pieces = ObjectFiles(Objects("s3", "b", "a.db"), SHORT_TIMEOUTS).chunks()
     await anext(pieces)
     s3.objects["a.db"] = CONTENT[::-1]
@@ -87,14 +87,14 @@ async def test_download_fails_if_object_is_replaced(s3: S3) -> None:
 async def test_upload_retries_failed_part(
     s3: S3, tmp_path: Path, stalls: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(objects, "_PIECE_BYTES", 4 * PIECE_BYTES)
-    s3.uploads = [Link(most_bytes=PIECE_BYTES, stalls=stalls), Link()]
+    monkeypatch.setattr(objects, "_PIECE_BYTES", 4 * CHUNK_BYTES)
+    s3.uploads = [Link(max_bytes=CHUNK_BYTES, stalls=stalls), Link()]
     await upload(tmp_path, replace(LONG_TIMEOUTS, part_s=2))
     assert (s3.objects, len(s3.parts)) == ({"a.db": CONTENT}, 4)
 
 
 async def test_stalled_upload_times_out(s3: S3, tmp_path: Path) -> None:
-    s3.uploads = [Link(most_bytes=0, stalls=True)]
+    s3.uploads = [Link(max_bytes=0, stalls=True)]
     with pytest.raises(OrchestratorError, match=r"cannot keep s3://b/a\.db: the request timed out"):
         await upload(tmp_path, replace(LONG_TIMEOUTS, part_s=0.2))
 
@@ -102,8 +102,8 @@ async def test_stalled_upload_times_out(s3: S3, tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("link", "cause"),
     [
-        (Link(most_bytes=0, stalls=True), "the download stalled"),
-        (Link(most_bytes=0), "the connection was cut"),
+        (Link(max_bytes=0, stalls=True), "the download stalled"),
+        (Link(max_bytes=0), "the connection was cut"),
         (Link(status=403), "HTTP 403 Forbidden: Mocked: The reason of the store."),
         (Link(status=503), "HTTP 503 Service Unavailable: Mocked"),
     ],

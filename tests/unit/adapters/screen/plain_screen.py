@@ -8,13 +8,13 @@ from typing import Any
 import pytest
 
 from orchestrator.adapters.screen.plain import PlainReporter
-from tests.support.screens import StillClock
+from tests.support.screens import ManualClock
 
 
 class Screen:
     """A plain reporter whose lines a test takes."""
 
-    def __init__(self, clock: StillClock, **options: Any) -> None:
+    def __init__(self, clock: ManualClock, **options: Any) -> None:
         self.stream = io.StringIO()
         self.clock = clock
         self.reporter = PlainReporter(self.stream, clock, **options)
@@ -35,5 +35,5 @@ class Screen:
 
 
 @pytest.fixture
-def screen(clock: StillClock) -> Screen:
+def screen(clock: ManualClock) -> Screen:
     return Screen(clock)

@@ -15,7 +15,7 @@ from orchestrator.adapters.screen.live import LiveReporter
 from orchestrator.adapters.screen.plain import PlainReporter
 from orchestrator.adapters.screen.reporters import QuietReporter, make_reporter, stderr
 from orchestrator.core.model.step_name import PhaseName
-from tests.support.screens import Printed, StillClock
+from tests.support.screens import ManualClock, Printed
 from tests.support.terminal_text import lines_of
 from tests.unit.adapters.screen.live_screen import _screen, _terminal
 
@@ -23,19 +23,19 @@ MIB = 1 << 20
 
 
 @pytest.fixture
-def reporter(clock: StillClock) -> LiveReporter:
+def reporter(clock: ManualClock) -> LiveReporter:
     """A reporter that is not entered: tests ask what it would draw."""
     return LiveReporter(_terminal(), clock)
 
 
-def test_one_line_per_host(reporter: LiveReporter, clock: StillClock) -> None:
+def test_one_line_per_host(reporter: LiveReporter, clock: ManualClock) -> None:
     with reporter:
         reporter.phase("stage", "copy the snapshot to every master", ("master-1", "master-2", "master-3"))
         reporter.step("master-1", "stage.push/master-1", "acting", "copy the snapshot")
         reporter.step("master-2", "stage.push/master-2", "acting", "copy the snapshot")
-        reporter.moved("master-1", 0, 400 * MIB)
+        reporter.transfer_progress("master-1", 0, 400 * MIB)
         clock.now_s += 4
-        reporter.moved("master-1", 100 * MIB, 400 * MIB)
+        reporter.transfer_progress("master-1", 100 * MIB, 400 * MIB)
         reporter.step("master-2", "stage.push/master-2", "done")
         assert _screen(reporter) == [
             "phase 3/13 stage  4s of 4s  copy the snapshot to every master",
@@ -45,7 +45,7 @@ def test_one_line_per_host(reporter: LiveReporter, clock: StillClock) -> None:
         ]
 
 
-def test_barrier_shows_reasons(reporter: LiveReporter, clock: StillClock) -> None:
+def test_barrier_shows_reasons(reporter: LiveReporter, clock: ManualClock) -> None:
     with reporter:
         reporter.phase("stop", "stop", ("master-1", "master-2"))
         for host in ("master-1", "master-2"):
@@ -86,7 +86,7 @@ def test_many_hosts_show_only_failed_and_busy_ones(reporter: LiveReporter) -> No
     assert lines[-1] == "37 of 100 hosts done, 1 of them failed; 3 running; 96 not shown"
 
 
-def test_only_plain_lines_remain_at_end(clock: StillClock) -> None:
+def test_only_plain_lines_remain_at_end(clock: ManualClock) -> None:
     console = _terminal()
     with LiveReporter(console, clock) as reporter:
         reporter.note("connecting to 5 hosts")
@@ -105,7 +105,7 @@ def test_only_plain_lines_remain_at_end(clock: StillClock) -> None:
     ]
 
 
-def test_phase_that_raised_is_halted(clock: StillClock) -> None:
+def test_phase_that_raised_is_halted(clock: ManualClock) -> None:
     console = _terminal()
     reporter = LiveReporter(console, clock)
     with pytest.raises(RuntimeError), reporter:
@@ -114,29 +114,29 @@ def test_phase_that_raised_is_halted(clock: StillClock) -> None:
     assert _replayed(console) == ["phase 5/13 stop halted (0s)"]
 
 
-def test_screen_is_free_after_reading_before_first_phase(clock: StillClock) -> None:
+def test_screen_is_free_after_reading_before_first_phase(clock: ManualClock) -> None:
     """Afterwards the operator is asked to confirm: nothing may be drawn over the question."""
     console = _terminal()
     with LiveReporter(console, clock) as reporter:
-        reporter.moved("laptop", 5 * MIB, 10 * MIB)
+        reporter.transfer_progress("laptop", 5 * MIB, 10 * MIB)
         assert _is_drawing()
-        reporter.moved("laptop", 10 * MIB, 10 * MIB)
+        reporter.transfer_progress("laptop", 10 * MIB, 10 * MIB)
         assert not _is_drawing()
     assert _replayed(console) == []
 
 
-def test_aside_hides_and_restores_display(clock: StillClock) -> None:
+def test_aside_hides_and_restores_display(clock: ManualClock) -> None:
     console = _terminal()
     with LiveReporter(console, clock) as reporter:
         reporter.phase("volumes", "volumes", ("master-1",))
         assert _is_drawing()
-        with reporter.aside():
+        with reporter.suspended():
             assert not _is_drawing()
         assert _is_drawing()
     assert not _is_drawing()
 
 
-def test_results_on_stdout_are_not_redirected(clock: StillClock, capsys: pytest.CaptureFixture[str]) -> None:
+def test_results_on_stdout_are_not_redirected(clock: ManualClock, capsys: pytest.CaptureFixture[str]) -> None:
     console = _terminal()
     with LiveReporter(console, clock) as reporter:
         reporter.phase("stop", "stop", ())
@@ -174,21 +174,21 @@ def _work(reporter: LiveReporter | PlainReporter | QuietReporter) -> None:
         reporter.phase("stop", "stop", ("master-1",))
         reporter.step("master-1", "stop.unit.kublr/master-1", "acting", "stop kublr.service")
         reporter.step("master-1", "stop.unit.kublr/master-1", "failed", "why")
-        reporter.moved("master-1", 1, 2)
+        reporter.transfer_progress("master-1", 1, 2)
         reporter.waiting("stop", {"master-1": "because"})
         reporter.note("note")
-        with reporter.aside():
+        with reporter.suspended():
             pass
 
 
-def test_terminal_gets_live_display(monkeypatch: pytest.MonkeyPatch, clock: StillClock) -> None:
+def test_terminal_gets_live_display(monkeypatch: pytest.MonkeyPatch, clock: ManualClock) -> None:
     stream = _stderr(monkeypatch, terminal=True)
     _work(make_reporter(clock=clock))
     assert "\x1b[?25l" in stream.getvalue()  # hides the cursor
     assert "\x1b[1;31m" in stream.getvalue()
 
 
-def test_no_color_keeps_live_display(monkeypatch: pytest.MonkeyPatch, clock: StillClock) -> None:
+def test_no_color_keeps_live_display(monkeypatch: pytest.MonkeyPatch, clock: ManualClock) -> None:
     stream = _stderr(monkeypatch, terminal=True, NO_COLOR="1")
     _work(make_reporter(clock=clock))
     assert "\x1b[?25l" in stream.getvalue()
@@ -196,14 +196,16 @@ def test_no_color_keeps_live_display(monkeypatch: pytest.MonkeyPatch, clock: Sti
 
 
 @pytest.mark.parametrize("environment", [{}, {"FORCE_COLOR": "1"}, {"TTY_INTERACTIVE": "1"}])
-def test_pipe_gets_plain_lines(monkeypatch: pytest.MonkeyPatch, clock: StillClock, environment: dict[str, str]) -> None:
+def test_pipe_gets_plain_lines(
+    monkeypatch: pytest.MonkeyPatch, clock: ManualClock, environment: dict[str, str]
+) -> None:
     stream = _stderr(monkeypatch, terminal=False, **environment)
     _work(make_reporter(clock=clock))
     assert "\x1b" not in stream.getvalue()
     assert "03:10:00Z phase 5/13 stop: stop\n" in stream.getvalue()
 
 
-def test_dumb_terminal_gets_plain_lines(monkeypatch: pytest.MonkeyPatch, clock: StillClock) -> None:
+def test_dumb_terminal_gets_plain_lines(monkeypatch: pytest.MonkeyPatch, clock: ManualClock) -> None:
     stream = _stderr(monkeypatch, terminal=True, TERM="dumb")
     _work(make_reporter(clock=clock))
     assert "\x1b" not in stream.getvalue()
@@ -217,7 +219,7 @@ def test_quiet_prints_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def test_force_color_colours_error_in_pipe(
-    monkeypatch: pytest.MonkeyPatch, printed: Printed, clock: StillClock
+    monkeypatch: pytest.MonkeyPatch, printed: Printed, clock: ManualClock
 ) -> None:
     stream = _stderr(monkeypatch, terminal=False, FORCE_COLOR="1")
     from orchestrator.errors import RefusedError

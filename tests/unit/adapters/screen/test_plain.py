@@ -10,7 +10,7 @@ import pytest
 from orchestrator.adapters.screen import plain
 from orchestrator.adapters.screen.plain import PlainReporter
 from orchestrator.core.runs.phases import PHASES
-from tests.support.screens import StillClock
+from tests.support.screens import ManualClock
 from tests.unit.adapters.screen.plain_screen import Screen
 
 MIB = 1 << 20
@@ -33,7 +33,7 @@ def test_phase_and_its_steps(screen: Screen) -> None:
     ]
 
 
-def test_phases_are_counted_as_in_the_plan(clock: StillClock) -> None:
+def test_phases_are_counted_as_in_the_plan(clock: ManualClock) -> None:
     screen = Screen(clock, phases=("claim", "workers", "release"))
     screen.reporter.phase("workers", "restart", ())
     screen.reporter.phase("other", "unknown", ())
@@ -72,7 +72,7 @@ def test_no_heartbeat_before_first_phase_or_during_question(screen: Screen) -> N
     assert screen.tick(100) == []
     screen.reporter.phase("volumes", "persistent volumes", ())
     screen.lines()
-    with screen.reporter.aside():
+    with screen.reporter.suspended():
         assert screen.tick(100) == []
     assert len(screen.tick(1)) == 1
 
@@ -92,7 +92,7 @@ def test_reasons_are_printed_on_change_at_most_every_ten_seconds(screen: Screen)
     ]
 
 
-def test_verbose_prints_every_reason(clock: StillClock) -> None:
+def test_verbose_prints_every_reason(clock: ManualClock) -> None:
     screen = Screen(clock, verbose=1)
     for reason in ("a", "a", "b"):
         screen.reporter.waiting("stop", {"master-1": reason})
@@ -105,7 +105,7 @@ def test_slow_transfer_is_printed_every_ten_seconds(screen: Screen) -> None:
     screen.lines()
     said: list[str] = []
     for second in range(31):
-        screen.reporter.moved("master-1", second * MIB, 1000 * MIB)
+        screen.reporter.transfer_progress("master-1", second * MIB, 1000 * MIB)
         said += screen.tick(1)
     assert said == [
         "03:10:10Z master-1 stage.push 1% of 1000.0 MiB, 1.0 MiB/s, 16m30s left",
@@ -118,30 +118,30 @@ def test_fast_transfer_is_printed_every_tenth_at_most_every_two_seconds(screen: 
     screen.reporter.phase("stage", "bring", ("master-1",))
     screen.lines()
     for percent in range(0, 100, 10):
-        screen.reporter.moved("master-1", percent * MIB, 100 * MIB)
+        screen.reporter.transfer_progress("master-1", percent * MIB, 100 * MIB)
         screen.clock.now_s += 1
     assert [line.split()[2] for line in screen.lines()] == ["20%", "40%", "60%", "80%"]
 
 
 def test_rate_of_resumed_push_counts_only_moved_bytes(screen: Screen) -> None:
-    screen.reporter.moved("master-1", 900 * MIB, 1000 * MIB)
+    screen.reporter.transfer_progress("master-1", 900 * MIB, 1000 * MIB)
     screen.clock.now_s += 10
-    screen.reporter.moved("master-1", 950 * MIB, 1000 * MIB)
+    screen.reporter.transfer_progress("master-1", 950 * MIB, 1000 * MIB)
     assert screen.lines() == ["03:10:10Z master-1 95% of 1000.0 MiB, 5.0 MiB/s, 10s left"]
 
 
 def test_copy_without_a_step_ends_with_its_last_byte(screen: Screen) -> None:
     """A snapshot that the laptop reads is part of no step."""
-    screen.reporter.moved("laptop", 0, 10)
-    screen.reporter.moved("laptop", 10, 10)
+    screen.reporter.transfer_progress("laptop", 0, 10)
+    screen.reporter.transfer_progress("laptop", 10, 10)
     assert screen.tick(60) == []
-    screen.reporter.moved("laptop", 5, 10)
+    screen.reporter.transfer_progress("laptop", 5, 10)
     assert screen.tick(30)[-1].endswith("laptop still 50% of 10 B (30s)")
 
 
 def test_new_step_resets_transfer(screen: Screen) -> None:
     screen.reporter.phase("stage", "bring", ("master-1",))
-    screen.reporter.moved("master-1", 5, 10)
+    screen.reporter.transfer_progress("master-1", 5, 10)
     screen.reporter.step("master-1", "keep.copy/master-1", "acting", "copy")
     screen.lines()
     assert screen.tick(30) == ["03:10:30Z master-1 keep.copy still acting: copy (30s)"]
@@ -167,13 +167,13 @@ class ClosedTerminal(io.StringIO):
         raise OSError(5, "Input/output error")
 
 
-def test_closed_terminal_does_not_end_run(clock: StillClock) -> None:
+def test_closed_terminal_does_not_end_run(clock: ManualClock) -> None:
     reporter = PlainReporter(ClosedTerminal(), clock)
     reporter.phase("stop", "stop", ())
     reporter.note("nobody reads this")
 
 
-def test_heartbeat_thread_runs_while_entered(clock: StillClock, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_heartbeat_thread_runs_while_entered(clock: ManualClock, monkeypatch: pytest.MonkeyPatch) -> None:
     """It beats while the program waits for a host, and only while the reporter is entered."""
     monkeypatch.setattr(plain, "BEAT_S", 0.01)
     screen = Screen(clock)

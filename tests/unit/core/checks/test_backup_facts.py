@@ -7,12 +7,8 @@ from typing import Any
 
 import pytest
 
-from orchestrator.core.checks.backup_facts import changed_since
-from orchestrator.core.hosts.trust import Trust
-from orchestrator.core.hosts.view import MasterView
-from orchestrator.core.model.finding import Finding, Severity
-from orchestrator.core.snapshots.backups import (
-    BackupFacts,
+from orchestrator.core.backups.catalog import (
+    BackupMetadata,
     FileFacts,
     ScheduledFacts,
     beside,
@@ -20,6 +16,10 @@ from orchestrator.core.snapshots.backups import (
     facts_text,
     read_facts,
 )
+from orchestrator.core.checks.backup_facts import changed_since
+from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.hosts.trust import Trust
+from orchestrator.core.model.finding import Finding, Severity
 from orchestrator.formats import FormatError
 from tests.support.builders import altered, inventory, masters, snapshot_facts
 
@@ -27,7 +27,7 @@ AT = "2026-11-23T03:00:07Z"
 THEN = {"/pki/ca.crt": "aa", "/pki/sa.pub": "bb"}
 
 
-def facts(**changed: Any) -> BackupFacts:
+def facts(**changed: Any) -> BackupMetadata:
     made = describe_backup("prod-1", AT, masters(1, quorum=True)["master-1"], snapshot_facts())
     return made.model_copy(update={"shared_files": THEN} | changed)
 
@@ -38,18 +38,18 @@ def scheduled(**changed: Any) -> ScheduledFacts:
     return ScheduledFacts(**made.model_dump(exclude={"snapshot", "packed"}), snapshot=sums)
 
 
-def with_files(**files: Mapping[str, str]) -> dict[str, MasterView]:
+def with_files(**files: Mapping[str, str]) -> dict[str, HostFacts]:
     """By master, with `_` for `-`; those that are not named have what was there then."""
     found = {name.replace("_", "-"): dict(has) for name, has in files.items()}
     return {name: altered(view, trust=Trust(files=found.get(name, THEN))) for name, view in masters().items()}
 
 
-def findings(of: BackupFacts | ScheduledFacts, views: Mapping[str, MasterView] | None = None) -> list[Finding]:
+def findings(of: BackupMetadata | ScheduledFacts, views: Mapping[str, HostFacts] | None = None) -> list[Finding]:
     return list(changed_since(of, snapshot_facts(), inventory(), with_files() if views is None else views))
 
 
 @pytest.mark.parametrize("of", [facts(), scheduled()], ids=["backup", "scheduled"])
-def test_what_is_as_it_was_gives_nothing_and_is_read_back(of: BackupFacts | ScheduledFacts) -> None:
+def test_what_is_as_it_was_gives_nothing_and_is_read_back(of: BackupMetadata | ScheduledFacts) -> None:
     assert findings(of) == []
     assert read_facts(facts_text(of).encode()) == of
 

@@ -9,7 +9,7 @@ import pytest
 from orchestrator.core.checks import Method
 from orchestrator.core.checks.bump import AUTO_REVISIONS, blind_pods, bump, bump_amount, why_stale
 from orchestrator.core.hosts.etcd_tools import Tool, ToolPlace, can_bump
-from orchestrator.core.hosts.view import MasterView
+from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.declared import Restart
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.finding import Severity
@@ -27,12 +27,12 @@ def with_policy(policy: str | int) -> Inventory:
     return made.model_copy(update={"policies": made.policies.model_copy(update={"bump_revision": policy})})
 
 
-def masters_with(version: str) -> dict[str, MasterView]:
+def masters_with(version: str) -> dict[str, HostFacts]:
     """Masters that have an etcdutl of that version."""
     return {name: with_tool(view, version) for name, view in masters().items()}
 
 
-def with_tool(view: MasterView, version: str) -> MasterView:
+def with_tool(view: HostFacts, version: str) -> HostFacts:
     return altered(view, tools=(Tool(ToolPlace.HOST, "/usr/bin/etcdutl", version),))
 
 
@@ -162,9 +162,9 @@ def test_lost_counts_no_revisions_across_a_bump() -> None:
 # --- Who stays blind without a bump ---------------------------------------------------------------------
 
 
-def kubeadm_like(cluster: Inventory) -> dict[str, MasterView]:
+def kubeadm_like(cluster: Inventory) -> dict[str, HostFacts]:
     """Masters, and workers whose restart of the services does not restart the runtime."""
-    workers = {host.name: MasterView(host.name) for host in cluster.workers}
+    workers = {host.name: HostFacts(host.name) for host in cluster.workers}
     return masters_with("3.5.16") | {
         name: altered(view, units={"kubelet.service": "active"}) for name, view in workers.items()
     }
@@ -197,7 +197,7 @@ def test_containers_that_end_with_their_runtime_are_not_blind() -> None:
     assert list(blind_pods(cluster, views, MANUAL)) == []
 
 
-def at_revision(views: dict[str, MasterView], revision: int) -> dict[str, MasterView]:
+def at_revision(views: dict[str, HostFacts], revision: int) -> dict[str, HostFacts]:
     """All members answer, at that revision."""
     told = {name: view.member.live for name, view in masters(quorum=True).items()}
     return {

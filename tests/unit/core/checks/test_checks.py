@@ -7,19 +7,19 @@ from dataclasses import replace
 
 import pytest
 
-from orchestrator.app.refusals import refuse_blocked
+from orchestrator.app.session.refusals import refuse_blocked
 from orchestrator.core import checks
 from orchestrator.core.checks import AIDED, NEEDED_TOOLS, Method, blockers
 from orchestrator.core.hosts.etcd_tools import Tool, ToolPlace
+from orchestrator.core.hosts.host_facts import ApiServerFacts, Disk, HostFacts, LiveMember
 from orchestrator.core.hosts.trust import Certificate, Trust
-from orchestrator.core.hosts.view import ApiServer, Disk, LiveMember, MasterView
 from orchestrator.core.inventory.declared import Paths, Units
 from orchestrator.core.inventory.inventory import Host, Inventory
 from orchestrator.core.model.finding import Finding, Severity
 from orchestrator.core.plans.manual import Manual
 from orchestrator.core.plans.master import masters_of
 from orchestrator.distros.control_kublr import unfit
-from orchestrator.errors import RefusedError, UsageError, ours
+from orchestrator.errors import RefusedError, UsageError, suggest_command
 from orchestrator.etcd.snapshot import SnapshotFacts
 from tests.support.builders import DATA, altered, etcd_of, inventory, masters, snapshot_facts
 
@@ -31,7 +31,7 @@ TOOLS = (Tool(ToolPlace.HOST, "/usr/bin/etcdutl", "3.5.21"),)
 def check_all(
     cluster: Inventory,
     snapshot: SnapshotFacts | None,
-    views: Mapping[str, MasterView],
+    views: Mapping[str, HostFacts],
     overrides: frozenset[str],
     way: Method = AIDED,
 ) -> tuple[Finding, ...]:
@@ -41,7 +41,7 @@ def check_all(
 
 
 def findings(
-    views: Mapping[str, MasterView] | None = None, cluster: Inventory | None = None, *overrides: str
+    views: Mapping[str, HostFacts] | None = None, cluster: Inventory | None = None, *overrides: str
 ) -> tuple[Finding, ...]:
     cluster = cluster or inventory()
     hosts = {host.name: host for host in cluster.masters}
@@ -52,21 +52,21 @@ def findings(
     return check_all(cluster, snapshot_facts(), seen, frozenset(overrides))
 
 
-def by_etcds_tool(views: Mapping[str, MasterView]) -> tuple[Finding, ...]:
+def by_etcds_tool(views: Mapping[str, HostFacts]) -> tuple[Finding, ...]:
     """What is found on the first master before a manual restore."""
     found = check_all(inventory(), snapshot_facts(), views, frozenset(), Method("manual"))
     return tuple(finding for finding in found if finding.host == FIRST)
 
 
-def changed(**change: object) -> dict[str, MasterView]:
+def changed(**change: object) -> dict[str, HostFacts]:
     """The ordinary cluster with master-1 changed."""
     views = masters()
     return views | {FIRST: altered(views[FIRST], **change)}
 
 
 def changed_etcd(
-    host: str = FIRST, views: dict[str, MasterView] | None = None, **change: object
-) -> dict[str, MasterView]:
+    host: str = FIRST, views: dict[str, HostFacts] | None = None, **change: object
+) -> dict[str, HostFacts]:
     """The ordinary cluster with the configuration of one member changed."""
     views = views or masters()
     etcd = replace(etcd_of(views[host]), **change)  # type: ignore[arg-type]
@@ -90,7 +90,7 @@ def test_an_ordinary_cluster_has_no_findings() -> None:
     assert check_all(inventory(), None, masters(), frozenset()) == ()
 
 
-BLOCKED: list[tuple[str, dict[str, MasterView], str]] = [
+BLOCKED: list[tuple[str, dict[str, HostFacts], str]] = [
     ("tools", changed(missing_tools=frozenset(("flock", "setsid"))), "missing programs: flock, setsid"),
     ("tools", changed(missing_tools=frozenset(("curl", "openssl"))), "neither curl nor openssl is installed"),
     ("logind", changed(systemd=False, kills_user_processes=True), "KillUserProcesses=yes"),
@@ -120,7 +120,7 @@ BLOCKED: list[tuple[str, dict[str, MasterView], str]] = [
 
 
 @pytest.mark.parametrize(("name", "views", "said"), BLOCKED, ids=[f"{row[0]}-{row[2][:24]}" for row in BLOCKED])
-def test_a_blocker_on_one_master(name: str, views: dict[str, MasterView], said: str) -> None:
+def test_a_blocker_on_one_master(name: str, views: dict[str, HostFacts], said: str) -> None:
     (finding,) = findings(views)
     assert (finding.name, finding.host, finding.severity) == (name, FIRST, Severity.BLOCK)
     assert said in finding.what
@@ -147,13 +147,13 @@ FINE = [
 
 
 @pytest.mark.parametrize("views", FINE, ids=range(len(FINE)))
-def test_what_looks_odd_and_is_fine(views: dict[str, MasterView]) -> None:
+def test_what_looks_odd_and_is_fine(views: dict[str, HostFacts]) -> None:
     assert findings(views) == ()
 
 
 @pytest.mark.parametrize("tool", sorted(NEEDED_TOOLS))
 def test_every_needed_program_is_looked_for_on_workers_too(tool: str) -> None:
-    views = masters() | {"worker-1": altered(MasterView("worker-1"), missing_tools=frozenset((tool, "docker", "curl")))}
+    views = masters() | {"worker-1": altered(HostFacts("worker-1"), missing_tools=frozenset((tool, "docker", "curl")))}
     (finding,) = findings(views)
     assert (finding.name, finding.host, finding.severity) == ("tools", "worker-1", Severity.BLOCK)
     assert finding.what == f"missing programs: {tool}"
@@ -200,7 +200,7 @@ def test_clocks_that_differ(offset_s: float, severity: Severity) -> None:
 # --- Room on the disks ----------------------------------------------------------------------------------
 
 
-def on_one_disk(free_bytes: int, data_bytes: int) -> dict[str, MasterView]:
+def on_one_disk(free_bytes: int, data_bytes: int) -> dict[str, HostFacts]:
     disk = Disk("/dev/sda1 /", free_bytes)
     return changed(state_disk=disk, data_disk=disk, data_bytes=data_bytes)
 
@@ -446,10 +446,10 @@ def test_a_certificate_for_another_name(names: tuple[str, ...]) -> None:
     assert finding.what.endswith(f"is valid for {', '.join(sorted(names))}, not for etcd0.kublr.local")
 
 
-API = ApiServer(client_ca="/pki/ca.crt", service_account_keys=("/pki/sa.pub", "/pki/sa.key"))
+API = ApiServerFacts(client_ca="/pki/ca.crt", service_account_keys=("/pki/sa.pub", "/pki/sa.key"))
 
 
-def trusting(**files: str) -> dict[str, MasterView]:
+def trusting(**files: str) -> dict[str, HostFacts]:
     """All masters with the same files, but master-2 with ``files``."""
     same = {"/pki/ca.crt": "aa", "/pki/sa.pub": "bb", "/pki/sa.key": "cc"}
     views = {name: altered(view, api=API, trust=Trust(files=same)) for name, view in masters().items()}
@@ -493,7 +493,7 @@ def test_a_list_of_those_that_were_members_when_it_joined() -> None:
 # --- Members that come and go ---------------------------------------------------------------------------
 
 
-def rolled(*known: tuple[str, ...], urls: Mapping[str, str] | None = None) -> dict[str, MasterView]:
+def rolled(*known: tuple[str, ...], urls: Mapping[str, str] | None = None) -> dict[str, HostFacts]:
     """Masters whose manifests list the members of the time when each joined; its own is the last."""
     urls = urls or {}
     views = masters()
@@ -513,7 +513,7 @@ def rolled(*known: tuple[str, ...], urls: Mapping[str, str] | None = None) -> di
 ROLLED = rolled(("cp1", "cp2", "cp3", "cp4"), ("cp2", "cp3", "cp4", "cp5"), ("cp3", "cp4", "cp5", "cp6"))
 
 
-def without_snapshot(views: Mapping[str, MasterView], cluster: Inventory | None = None) -> tuple[Finding, ...]:
+def without_snapshot(views: Mapping[str, HostFacts], cluster: Inventory | None = None) -> tuple[Finding, ...]:
     return check_all(cluster or inventory(), None, views, frozenset(), Method("manual", brings_tool=True))
 
 
@@ -604,7 +604,7 @@ def test_a_blocker_ends_the_command_with_its_remedy() -> None:
     assert refused.value.message.startswith(f"armed: {FIRST}: {DATA}/command exists")
     assert refused.value.message.endswith("(and 1 more)")
     assert f"; {findings(views)[0].remedy} (and" in refused.value.message
-    assert refused.value.next_step == ours("check")
+    assert refused.value.next_step == suggest_command("check")
     refuse_blocked(findings(changed(clock_offset_s=2.0)))  # a warning ends nothing
 
 

@@ -7,8 +7,8 @@ from dataclasses import replace
 import pytest
 
 from orchestrator.core.checks.clients import clients
+from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.sockets import parse_address
-from orchestrator.core.hosts.view import MasterView
 from orchestrator.core.model.finding import Finding, Severity
 from tests.support.builders import altered, inventory, masters, snapshot_facts
 
@@ -16,7 +16,7 @@ STRANGER = "10.20.9.9"
 SAVED = snapshot_facts().model_copy(update={"api_servers": ("10.20.0.11", STRANGER)})
 
 
-def using(api_servers: tuple[str, ...] = (), connected: tuple[str, ...] = ()) -> dict[str, MasterView]:
+def using(api_servers: tuple[str, ...] = (), connected: tuple[str, ...] = ()) -> dict[str, HostFacts]:
     views = masters(quorum=True)
     for name, view in views.items():
         assert view.member.live
@@ -25,7 +25,7 @@ def using(api_servers: tuple[str, ...] = (), connected: tuple[str, ...] = ()) ->
     return views
 
 
-def found(views: dict[str, MasterView], *, saved: bool = False) -> list[Finding]:
+def found(views: dict[str, HostFacts], *, saved: bool = False) -> list[Finding]:
     return list(clients(inventory(), SAVED if saved else None, views))
 
 

@@ -9,7 +9,7 @@ from orchestrator.core.checks.diagnosis import diagnose
 from orchestrator.core.checks.health import compare_hashes, why_not_compared
 from orchestrator.core.checks.member import check_join
 from orchestrator.core.hosts.trust import Certificate, Trust
-from orchestrator.errors import ours
+from orchestrator.errors import suggest_command
 from orchestrator.etcd.members import AnswerError, HashKv
 from tests.support.builders import altered, inventory, masters
 
@@ -35,7 +35,9 @@ def test_healthy_cluster_needs_no_restore():
 
 def test_lost_quorum_leads_to_the_snapshot_or_to_salvage():
     assert diagnosis(masters())[1] == "orchestrator salvage -i i.yml --to salvaged.db"
-    assert diagnosis(masters(), plan=ours("plan", "--snapshot", "a.db"))[1].endswith("plan -i i.yml --snapshot a.db")
+    assert diagnosis(masters(), plan=suggest_command("plan", "--snapshot", "a.db"))[1].endswith(
+        "plan -i i.yml --snapshot a.db"
+    )
 
 
 def test_silent_master_gives_no_diagnosis():

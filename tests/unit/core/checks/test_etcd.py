@@ -8,7 +8,7 @@ import pytest
 
 from orchestrator.core.checks import Method, check_all
 from orchestrator.core.hosts.etcd_tools import Tool, ToolPlace, best_tool
-from orchestrator.core.hosts.view import LiveMember, MasterView
+from orchestrator.core.hosts.host_facts import HostFacts, LiveMember
 from orchestrator.core.model.finding import Finding, Severity
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.plans.summary import facts_of
@@ -26,14 +26,14 @@ def written(cluster: str, storage: str | None = None, downgrade_to: str | None =
     return snapshot_facts().model_copy(update=versions)
 
 
-def installed(version: str, *tools: Tool) -> dict[str, MasterView]:
+def installed(version: str, *tools: Tool) -> dict[str, HostFacts]:
     """Masters whose second one has that etcd; no member answers."""
     views = {name: altered(view, installed="3.7.3", tools=(ETCDUTL,)) for name, view in masters().items()}
     return views | {SECOND: altered(views[SECOND], installed=version, tools=tools or (ETCDUTL,))}
 
 
 def found(
-    snapshot: SnapshotFacts, views: dict[str, MasterView], way: Method = MANUAL, *overrides: str
+    snapshot: SnapshotFacts, views: dict[str, HostFacts], way: Method = MANUAL, *overrides: str
 ) -> tuple[Finding, ...]:
     """What is found, but for etcd being down: it is in the ordinary cluster of these tests."""
     every = check_all(inventory(), snapshot, views, frozenset(overrides), way)
@@ -124,7 +124,7 @@ def test_master_whose_tool_cannot_bump_is_named_with_a_way_out() -> None:
 # --- Alarms, quota, flags, votes ------------------------------------------------------------------------
 
 
-def configured(**change: object) -> dict[str, MasterView]:
+def configured(**change: object) -> dict[str, HostFacts]:
     """Masters whose second one has that in its etcd's configuration."""
     views = installed("3.7.3")
     config = views[SECOND].member.config

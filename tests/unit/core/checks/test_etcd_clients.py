@@ -44,7 +44,7 @@ def test_two_prefixes_are_two_clusters() -> None:
     (finding,) = found(etcd_prefix="/other")
     assert (finding.name, finding.can_override) == ("etcd-prefix", False)
     assert "master-1 /other, master-2 /registry" in finding.what
-    assert found(etcd_prefix="/other", is_there=False) == ()
+    assert found(etcd_prefix="/other", is_installed=False) == ()
 
 
 def test_objects_in_another_etcd_are_named() -> None:

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from orchestrator.core.checks.machines import other_machines
-from orchestrator.etcd.contents import ContentsReader, Webhook
-from orchestrator.etcd.volumes import Volume
+from orchestrator.kubernetes.contents import ContentsReader, Webhook
+from orchestrator.kubernetes.volumes import Volume
 from tests.support import builders
 
 INVENTORY = builders.inventory()

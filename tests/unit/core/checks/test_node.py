@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from orchestrator.core.checks.node import node
-from orchestrator.core.hosts.view import MachineView, MasterView, RunMarkers
+from orchestrator.core.hosts.host_facts import HostFacts, MachineFacts, RunMarkers
 from orchestrator.core.inventory.inventory import Host, Role
 from orchestrator.core.model.finding import Finding, Severity
 from orchestrator.distros.common import missing_units
@@ -26,10 +26,10 @@ def found(
     hung: tuple[str, ...] = (),
     health: str = "ok",
 ) -> list[Finding]:
-    machine = MachineView(
+    machine = MachineFacts(
         units={"kubelet.service": kubelet}, runtimes=runtimes or WELL, hung_runtimes=hung, kubelet_health=health
     )
-    return list(node(host(role), MasterView("m1", machine)))
+    return list(node(host(role), HostFacts("m1", machine)))
 
 
 def test_all_is_well() -> None:
@@ -60,7 +60,7 @@ def test_a_kubelet_that_hangs() -> None:
 
 
 def test_a_masked_kubelet_is_not_a_missing_one() -> None:
-    view = MasterView("m1", MachineView(units={"kubelet.service": "masked"}))
+    view = HostFacts("m1", MachineFacts(units={"kubelet.service": "masked"}))
     (finding,) = missing_units(host(), view, "kubelet.service")
     assert finding.what == "kubelet.service is masked: systemd refuses to start it"
     assert finding.remedy == "systemctl unmask kubelet.service"
@@ -90,14 +90,14 @@ def test_a_runtime_that_hangs() -> None:
 
 def test_the_run_starts_kublrs_docker() -> None:
     units = {"kublr-kubelet.service": "active", "docker.service": "inactive"}
-    view = MasterView("m1", MachineView(units=units, runtimes={"docker.service": "inactive"}))
+    view = HostFacts("m1", MachineFacts(units=units, runtimes={"docker.service": "inactive"}))
     (finding,) = node(host(units=KUBLR_UNITS), view)
     assert (finding.name, finding.severity) == ("runtime-down", WARN)
 
 
 def test_what_a_run_holds_down_is_not_started_by_hand() -> None:
-    machine = MachineView(units={"kubelet.service": "inactive"}, runtimes={"containerd.service": "inactive"})
-    (finding,) = node(host(), MasterView("m1", machine, markers=RunMarkers(hold="20261122t031007z-5f1c")))
+    machine = MachineFacts(units={"kubelet.service": "inactive"}, runtimes={"containerd.service": "inactive"})
+    (finding,) = node(host(), HostFacts("m1", machine, markers=RunMarkers(hold="20261122t031007z-5f1c")))
     assert "run 20261122t031007z-5f1c holds it down" in finding.what
     assert "systemctl" not in finding.remedy
 

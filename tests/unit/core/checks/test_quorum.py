@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from orchestrator.core.checks import check_all
 from orchestrator.core.checks.quorum import quorum
-from orchestrator.core.hosts.view import MasterView
+from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.model.finding import Finding, Severity
 from orchestrator.core.report.findings import findings_footer
 from tests.support.builders import altered, inventory, masters
@@ -14,13 +14,13 @@ from tests.support.builders import altered, inventory, masters
 WRITTEN_S = 1_766_052_131  # 2025-12-18 10:02:11 UTC
 
 
-def found(views: dict[str, MasterView], without: tuple[str, ...] = ()) -> dict[str, Finding]:
+def found(views: dict[str, HostFacts], without: tuple[str, ...] = ()) -> dict[str, Finding]:
     findings = check_all(inventory().leave_out(without), None, views, frozenset())
     assert {it.name for it in findings} <= {"member-down", "quorum-healthy", "quorum-lost"}
     return {it.host or it.name: it for it in findings}
 
 
-def with_down(*names: str) -> dict[str, MasterView]:
+def with_down(*names: str) -> dict[str, HostFacts]:
     """A healthy cluster but for these members; without a majority, the others have no quorum."""
     views = masters(quorum=True)
     for name, view in views.items():

@@ -8,8 +8,8 @@ import pytest
 from orchestrator.core.checks import Method, check_all
 from orchestrator.core.hosts.encryption import EncryptionRule, keys_for
 from orchestrator.core.hosts.etcd_tools import Tool, ToolPlace
+from orchestrator.core.hosts.host_facts import Disk
 from orchestrator.core.hosts.trust import StartNeeds, Trust
-from orchestrator.core.hosts.view import Disk
 from orchestrator.core.model.finding import Severity
 from orchestrator.core.report.findings import findings_footer
 from tests.support.builders import altered, inventory, masters, snapshot_facts

@@ -7,8 +7,8 @@ from hypothesis import strategies as st
 
 from orchestrator.core.cost.comparison import Comparison, lost_s, per_resource, returning_volumes, unseen
 from orchestrator.core.model.cost import Change, Changes, ResourceCost
-from orchestrator.etcd.contents import ContentsReader
 from orchestrator.etcd.keyindex import KeyIndex
+from orchestrator.kubernetes.contents import ContentsReader
 from tests.support.builders import altered, masters
 from tests.support.kubernetes_objects import pair_of, volume_bytes
 

@@ -6,10 +6,10 @@ import pytest
 
 from orchestrator.core.checks import check_all
 from orchestrator.core.hosts.completion import as_planned, complete
+from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.kubelet import Kubelet, parse_kubelet
 from orchestrator.core.hosts.static_pods import Part
 from orchestrator.core.hosts.trust import Certificate, StartNeeds
-from orchestrator.core.hosts.view import MasterView
 from orchestrator.core.model.finding import Severity
 from orchestrator.core.plans.services import units_of
 from orchestrator.distros import KUBLR
@@ -86,14 +86,14 @@ def test_undo_uses_the_runtime_that_the_run_has_held():
     ],
 )
 def test_node_comes_from_the_host(facts, hostname, nodes, node):
-    view = altered(MasterView("worker-1"), kubelet=parse_kubelet(facts), hostname=hostname)
+    view = altered(HostFacts("worker-1"), kubelet=parse_kubelet(facts), hostname=hostname)
     assert completed(view, nodes).node == node
 
 
 def test_expired_kubelet_certificate_of_a_worker_is_a_finding():
     expired = Certificate("/var/lib/kubelet/kubeconfig", "expired", "Jan  1 00:00:00 2026 GMT", frozenset())
     view = altered(
-        MasterView("worker-1"), kubelet=Kubelet(certificate=expired), units={"kublr-kubelet.service": "active"}
+        HostFacts("worker-1"), kubelet=Kubelet(certificate=expired), units={"kublr-kubelet.service": "active"}
     )
     (finding,) = (
         found for found in check_all(inventory(), None, {"worker-1": view}, frozenset()) if found.host == "worker-1"

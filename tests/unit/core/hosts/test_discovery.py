@@ -7,11 +7,11 @@ from dataclasses import replace
 import pytest
 
 from orchestrator.core.hosts.discovery import Hosts, hosts_of, members_of, never_started, nodes_look, read_nodes
+from orchestrator.core.hosts.parse_member import parse_live
 from orchestrator.core.inventory.draft import DraftHost
 from orchestrator.core.model.outcome import Failure, Output
-from orchestrator.distros.member_answers import parse_live
-from orchestrator.etcd.kubernetes import Node
 from orchestrator.etcd.members import AnswerError
+from orchestrator.kubernetes.nodes import Node
 from tests.support.builders import altered, masters
 from tests.unit.distros.recordings import recorded
 

@@ -6,10 +6,10 @@ from dataclasses import replace
 
 import pytest
 
+from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.hostsfile import block_for, missing_names, peer_names, removable
 from orchestrator.core.hosts.network import is_address, name_of, peer_address, peer_addresses, port_of
 from orchestrator.core.hosts.sockets import socket_pattern
-from orchestrator.core.hosts.view import MasterView
 from orchestrator.core.inventory.inventory import Host
 from tests.support.builders import altered, inventory, masters
 
@@ -52,11 +52,11 @@ def host(address: str) -> Host:
     ],
 )
 def test_where_other_masters_reach_one(address: str, own: set[str], reached_at: str) -> None:
-    view = altered(MasterView("master-1"), own_addresses=frozenset(own))
+    view = altered(HostFacts("master-1"), own_addresses=frozenset(own))
     assert peer_address(host(address), view) == reached_at
 
 
-def of_etcd1(own: set[str], routed: set[str] = frozenset(), **more: object) -> MasterView:  # type: ignore[assignment]
+def of_etcd1(own: set[str], routed: set[str] = frozenset(), **more: object) -> HostFacts:  # type: ignore[assignment]
     """A master whose address on the laptop's side is none of its own."""
     machine = {"own_addresses": frozenset({"127.0.0.1"} | own), "routed_addresses": frozenset(routed)}
     return altered(masters(resolving=False)["master-2"], **machine, **more)

@@ -4,16 +4,16 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from orchestrator.core.backups.catalog import members_to_ask
 from orchestrator.core.checks.quorum import quorum
+from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.newborn import doubts, without_newborn
-from orchestrator.core.hosts.view import MasterView
-from orchestrator.core.snapshots.backups import members_to_ask
 from tests.support.builders import altered, inventory, masters
 
 UID = "0b8f4c0e-5f0e-4f4e-9a39-4a3c1f3f1c55"
 
 
-def began_anew(*down: str, uid: str | None = UID) -> dict[str, MasterView]:
+def began_anew(*down: str, uid: str | None = UID) -> dict[str, HostFacts]:
     """master-1 lists only itself; of the others, these are down."""
     views = masters(quorum=True)
     alone = views["master-1"].member.live

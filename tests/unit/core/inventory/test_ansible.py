@@ -6,8 +6,8 @@ import json
 
 import pytest
 
-from orchestrator.adapters.drafts import load_draft
-from orchestrator.adapters.yaml import read_yaml
+from orchestrator.adapters.config.drafts import load_draft
+from orchestrator.adapters.config.yaml import read_yaml
 from orchestrator.core.inventory.ansible import draft_of
 from orchestrator.core.inventory.ansible_groups import read_groups
 from orchestrator.core.inventory.draft import Draft, DraftHost

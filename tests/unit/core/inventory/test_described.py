@@ -8,10 +8,10 @@ from typing import Any
 
 import pytest
 
-from orchestrator.adapters.drafts import load_draft
-from orchestrator.adapters.inventory_file import load_inventory
-from orchestrator.adapters.yaml import read_yaml
-from orchestrator.app.described import read_described
+from orchestrator.adapters.config.drafts import load_draft
+from orchestrator.adapters.config.inventory_file import load_inventory
+from orchestrator.adapters.config.yaml import read_yaml
+from orchestrator.app.init.from_file import read_described
 from orchestrator.core.inventory.described import draft_of_nodes
 from orchestrator.core.inventory.draft import DraftHost
 from orchestrator.core.inventory.kinds import Kind, kind_of

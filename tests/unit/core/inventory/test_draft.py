@@ -6,10 +6,9 @@ from dataclasses import replace
 
 import pytest
 
+from orchestrator.adapters.config.yaml import read_yaml
 from orchestrator.adapters.templates import read_templates
-from orchestrator.adapters.yaml import read_yaml
-from orchestrator.core.inventory.draft import Draft, DraftHost, cluster_name, distinctive_name
-from orchestrator.core.inventory.draft_text import text_of
+from orchestrator.core.inventory.draft import Draft, DraftHost, cluster_name, distinctive_name, text_of
 from orchestrator.core.inventory.inventory import Inventory, Role
 from orchestrator.core.inventory.login import Login, parse_login
 from orchestrator.core.inventory.parser import parse_inventory

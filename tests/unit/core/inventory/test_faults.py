@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from orchestrator.adapters.inventory_file import load_inventory
-from orchestrator.errors import UsageError, program
+from orchestrator.adapters.config.inventory_file import load_inventory
+from orchestrator.errors import UsageError, suggest_external
 from tests.unit.core.inventory.faults_table import CASES, GOOD, Case
 
 
@@ -37,7 +37,7 @@ def test_fault_is_reported_at_its_place(case: Case, tmp_path: Path) -> None:
     head = [] if len(case.faults) == 1 else [f"{file} has {len(case.faults)} faults:"]
     indent = "  " if head else ""
     assert error.message.splitlines() == [*head, *(f"{indent}{file}:{fault}" for fault in case.faults)]
-    assert error.next_step == program("${EDITOR:-vi}", f"+{case.faults[0].partition(':')[0]}", str(file))
+    assert error.next_step == suggest_external("${EDITOR:-vi}", f"+{case.faults[0].partition(':')[0]}", str(file))
     assert error.exit_code == 64
 
 
@@ -52,7 +52,7 @@ def test_missing_file(tmp_path: Path) -> None:
     assert error.message == (
         f"no inventory {tmp_path}/none.yml: name one with -i, or write one: orchestrator init USER@MASTER"
     )
-    assert error.next_step == program("orchestrator", "init", "--help")
+    assert error.next_step == suggest_external("orchestrator", "init", "--help")
 
 
 def test_folder_instead_of_file(tmp_path: Path) -> None:

@@ -8,8 +8,8 @@ import yaml
 from hypothesis import given
 from hypothesis import strategies as st
 
-from orchestrator.adapters.inventory_file import load_inventory
-from orchestrator.adapters.yaml import read_yaml
+from orchestrator.adapters.config.inventory_file import load_inventory
+from orchestrator.adapters.config.yaml import read_yaml
 from orchestrator.core.inventory.declared import Sudo, WorkerPolicy
 from orchestrator.core.inventory.inventory import Host, Inventory, Role
 from orchestrator.core.inventory.parser import parse_inventory

@@ -7,8 +7,8 @@ import pytest
 import yaml
 from jsonschema import Draft202012Validator
 
-from orchestrator.adapters.inventory_file import load_inventory
-from orchestrator.adapters.yaml import read_yaml
+from orchestrator.adapters.config.inventory_file import load_inventory
+from orchestrator.adapters.config.yaml import read_yaml
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.inventory.parser import parse_inventory
 from orchestrator.core.inventory.schema import inventory_schema

@@ -7,7 +7,7 @@ import pytest
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.header import Header, assignments, bind, parse_header
 from orchestrator.core.model.outcome import Command
-from orchestrator.etcd.frozen import canonical_json
+from orchestrator.frozen import canonical_json
 
 TEXT = "# Keeps units down.\n# values: folder units...\n# values: [owner]\n#   folder   where units are\necho\n"
 

@@ -8,20 +8,20 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from orchestrator.core.hosts.api_calls import APPLY_PATCH, MERGE_PATCH, Answer
+from orchestrator.core.hosts.api_calls import APPLY_PATCH, MERGE_PATCH, ApiResponse
 from orchestrator.core.objects.addresses import holders, with_addresses, without_refused_address
 from orchestrator.core.objects.authored import LAST_APPLIED, for_apply
 from orchestrator.core.objects.blockers import check_cluster
 from orchestrator.core.objects.compare import decide
 from orchestrator.core.objects.owners import adopt, dependents_first, with_owners
-from orchestrator.core.objects.recovery import CLAIMS, DEFINITIONS, Fate, Item, in_order, parents
+from orchestrator.core.objects.recovery import CLAIMS, DEFINITIONS, Item, RecoveryAction, in_order, parents
 from orchestrator.core.objects.requests import is_early, refusal, write
 from orchestrator.core.objects.volumes import reconnect
 from orchestrator.errors import RefusedError, UnreachableError
-from orchestrator.etcd.registry import ObjectKey
+from orchestrator.kubernetes.registry import ObjectKey
 
 DEPLOYMENT = ObjectKey("deployments", "shop", "web")
-GONE = Answer(404)
+GONE = ApiResponse(404)
 WORD = st.text("abc", min_size=1, max_size=3)
 JSON = st.recursive(
     st.none() | st.integers() | WORD,
@@ -34,20 +34,20 @@ def made(kind: str, **parts: Any) -> dict[str, Any]:
     return {"apiVersion": "v1", "kind": kind, "metadata": {"name": "web", "namespace": "shop"}, **parts}
 
 
-def live(value: dict[str, Any], **metadata: Any) -> Answer:
+def live(value: dict[str, Any], **metadata: Any) -> ApiResponse:
     """The object as another cluster shows it, with what that has added."""
     added = {"uid": "new", "resourceVersion": "9", "creationTimestamp": "2026-11-22T03:10:07Z", **metadata}
-    return Answer(200, {**value, "metadata": {**value["metadata"], **added}, "status": {"phase": "x"}})
+    return ApiResponse(200, {**value, "metadata": {**value["metadata"], **added}, "status": {"phase": "x"}})
 
 
 @given(kind=KINDS, spec=st.dictionaries(WORD, JSON, max_size=4), data=JSON)
 def test_an_object_that_was_recovered_is_the_same(kind: str, spec: dict[str, Any], data: Any) -> None:
     value = made(kind, spec=spec, data=data)
     item = decide(DEPLOYMENT, value, GONE, replaces=False)
-    assert item.fate is Fate.CREATE
+    assert item.fate is RecoveryAction.CREATE
     assert for_apply(item.value) == item.value
     for replaces in (False, True):
-        assert decide(DEPLOYMENT, value, live(dict(item.value)), replaces=replaces).fate is Fate.SAME
+        assert decide(DEPLOYMENT, value, live(dict(item.value)), replaces=replaces).fate is RecoveryAction.SAME
 
 
 def test_a_newer_object_is_replaced_only_with_a_word() -> None:
@@ -56,10 +56,10 @@ def test_a_newer_object_is_replaced_only_with_a_word() -> None:
     fields += [{"manager": "kubectl-scale", "time": "2026-11-22T09:00:00Z", "subresource": "scale"}]
     answer = live(changed, managedFields=fields, finalizers=["a/b"], ownerReferences=[{"uid": "o"}])
     said = "spec.replicas; written at 2026-11-22T09:00:00Z by kubectl-scale"
-    assert decide(DEPLOYMENT, value, answer, replaces=False) == Item(DEPLOYMENT, Fate.DIFFERS, said)
+    assert decide(DEPLOYMENT, value, answer, replaces=False) == Item(DEPLOYMENT, RecoveryAction.DIFFERS, said)
 
     item = decide(DEPLOYMENT, value, answer, replaces=True)
-    assert (item.fate, item.why, item.value["spec"]) == (Fate.REPLACE, said, {"replicas": 2})
+    assert (item.fate, item.why, item.value["spec"]) == (RecoveryAction.REPLACE, said, {"replicas": 2})
     kept = {"uid": "new", "resourceVersion": "9", "finalizers": ["a/b"], "ownerReferences": [{"uid": "o"}]}
     assert item.value["metadata"] == {"name": "web", "namespace": "shop", **kept}, "the API server refuses a newer one"
 
@@ -67,8 +67,8 @@ def test_a_newer_object_is_replaced_only_with_a_word() -> None:
 def test_an_object_that_is_being_deleted_is_in_the_way() -> None:
     value = made("ConfigMap")
     found = decide(DEPLOYMENT, value, live(value, deletionTimestamp="2026-11-22T03:10:07Z"), replaces=True)
-    assert (found.fate, found.why) == (Fate.IN_THE_WAY, "it is being deleted")
-    assert decide(DEPLOYMENT, value, Answer(403, {"message": "no"}), replaces=True).why == "no"
+    assert (found.fate, found.why) == (RecoveryAction.IN_THE_WAY, "it is being deleted")
+    assert decide(DEPLOYMENT, value, ApiResponse(403, {"message": "no"}), replaces=True).why == "no"
 
 
 def test_what_kubectl_noted_comes_back_with_the_object() -> None:
@@ -93,7 +93,7 @@ LAST = "validatingwebhookconfigurations"
 
 @given(st.permutations(RESOURCES))
 def test_what_others_need_comes_first(resources: list[str]) -> None:
-    items = in_order(Item(ObjectKey(name, "", "a"), Fate.CREATE) for name in resources)
+    items = in_order(Item(ObjectKey(name, "", "a"), RecoveryAction.CREATE) for name in resources)
     assert [it.key.resource for it in items] == [*RESOURCES]
 
 
@@ -105,7 +105,10 @@ def test_parents_are_namespaces_and_definitions() -> None:
 # --- volumes ------------------------------------------------------------------------------------------------
 
 CLAIM = Item(
-    ObjectKey(CLAIMS, "shop", "data"), Fate.CREATE, "", made("PersistentVolumeClaim", spec={"volumeName": "pv-1"})
+    ObjectKey(CLAIMS, "shop", "data"),
+    RecoveryAction.CREATE,
+    "",
+    made("PersistentVolumeClaim", spec={"volumeName": "pv-1"}),
 )
 
 
@@ -122,8 +125,8 @@ MINE = {"namespace": "shop", "name": "data", "uid": "old"}
 
 
 def test_a_volume_that_waits_for_its_old_claim_gets_the_new_one() -> None:
-    first, claim = reconnect(CLAIM, Answer(200, volume(MINE)), None, empty=False)
-    assert (first.fate, first.key.name, claim) == (Fate.RECONNECT, "pv-1", CLAIM)
+    first, claim = reconnect(CLAIM, ApiResponse(200, volume(MINE)), None, empty=False)
+    assert (first.fate, first.key.name, claim) == (RecoveryAction.RECONNECT, "pv-1", CLAIM)
     request = write(first)
     assert (request.method, request.media) == ("PATCH", MERGE_PATCH)
     assert request.body["spec"] == {"claimRef": {"uid": None, "resourceVersion": None}}
@@ -131,24 +134,27 @@ def test_a_volume_that_waits_for_its_old_claim_gets_the_new_one() -> None:
 
 
 def test_a_volume_that_is_wanted_itself_is_still_reconnected() -> None:
-    first, claim = reconnect(CLAIM, Answer(200, volume(MINE)), None, empty=False)
-    assert in_order((first, claim, Item(first.key, Fate.SAME))) == (first, claim)
+    first, claim = reconnect(CLAIM, ApiResponse(200, volume(MINE)), None, empty=False)
+    assert in_order((first, claim, Item(first.key, RecoveryAction.SAME))) == (first, claim)
 
 
 @pytest.mark.parametrize("status", [403, 429, 500])
 def test_a_volume_that_cannot_be_asked_for_is_not_gone(status: int) -> None:
-    (claim,) = reconnect(CLAIM, Answer(status), volume(MINE), empty=True)
-    assert claim.fate is Fate.IN_THE_WAY
+    (claim,) = reconnect(CLAIM, ApiResponse(status), volume(MINE), empty=True)
+    assert claim.fate is RecoveryAction.IN_THE_WAY
 
 
 def test_a_volume_of_somebody_else_stays_there() -> None:
-    (claim,) = reconnect(CLAIM, Answer(200, volume({**MINE, "name": "other"})), None, empty=True)
+    (claim,) = reconnect(CLAIM, ApiResponse(200, volume({**MINE, "name": "other"})), None, empty=True)
     assert (claim.value, claim.why, claim.is_waiting) == (CLAIM.value, "its volume pv-1 belongs to shop/other", True)
 
 
 def test_a_volume_that_is_gone_comes_back_if_its_disk_was_to_be_kept() -> None:
     first, _ = reconnect(CLAIM, GONE, volume(MINE), empty=False)
-    assert (first.fate, first.value["spec"]["claimRef"]) == (Fate.CREATE, {"namespace": "shop", "name": "data"})
+    assert (first.fate, first.value["spec"]["claimRef"]) == (
+        RecoveryAction.CREATE,
+        {"namespace": "shop", "name": "data"},
+    )
 
 
 @pytest.mark.parametrize("stored", [None, volume(MINE, "Delete")])
@@ -185,17 +191,19 @@ def test_no_reference_is_written_with_a_uid_that_the_cluster_lacks() -> None:
 
 def test_an_orphan_of_an_interrupted_recovery_gets_its_owner() -> None:
     answer, alive = live(made("Secret")), {("shop", "a"): "new-a"}
-    item = with_owners(Item(DEPLOYMENT, Fate.SAME), owned("a"), answer, alive, ())
-    assert (item.fate, uids_of(item), write(item).method) == (Fate.RECONNECT, ["new-a"], "PATCH")
+    item = with_owners(Item(DEPLOYMENT, RecoveryAction.SAME), owned("a"), answer, alive, ())
+    assert (item.fate, uids_of(item), write(item).method) == (RecoveryAction.RECONNECT, ["new-a"], "PATCH")
     adopted = live(owned("somebody"))
-    assert with_owners(Item(DEPLOYMENT, Fate.SAME), owned("a"), adopted, alive, ()).fate is Fate.SAME
+    assert (
+        with_owners(Item(DEPLOYMENT, RecoveryAction.SAME), owned("a"), adopted, alive, ()).fate is RecoveryAction.SAME
+    )
 
 
-@pytest.mark.parametrize("fate", [Fate.SAME, Fate.DIFFERS])
-def test_a_live_reference_to_a_recovered_owner_gets_the_new_uid(fate: Fate) -> None:
+@pytest.mark.parametrize("fate", [RecoveryAction.SAME, RecoveryAction.DIFFERS])
+def test_a_live_reference_to_a_recovered_owner_gets_the_new_uid(fate: RecoveryAction) -> None:
     item = with_owners(Item(DEPLOYMENT, fate), owned("a"), live(owned("a", "other")), {}, {"a"})
     assert (item.fate, uids_of(item), uids_of(adopt(item, {"a": "new"}))) == (
-        Fate.RECONNECT,
+        RecoveryAction.RECONNECT,
         ["other"],
         ["other", "new"],
     )
@@ -206,12 +214,14 @@ def test_a_replaced_stand_in_gets_the_owner() -> None:
     item = with_owners(
         decide(DEPLOYMENT, owned("a"), answer, replaces=True), owned("a"), answer, {("shop", "a"): "a"}, ()
     )
-    assert (item.fate, uids_of(item)) == (Fate.REPLACE, ["a"])
+    assert (item.fate, uids_of(item)) == (RecoveryAction.REPLACE, ["a"])
 
 
 def test_dependents_come_before_their_owners_even_in_a_cycle() -> None:
     chain = {"a": (), "b": ({"uid": "a"},), "c": ({"uid": "b"},), "x": ({"uid": "x"},)}
-    items = (Item(ObjectKey("w.io", "", uid), Fate.CREATE, uid=uid, later_owners=it) for uid, it in chain.items())
+    items = (
+        Item(ObjectKey("w.io", "", uid), RecoveryAction.CREATE, uid=uid, later_owners=it) for uid, it in chain.items()
+    )
     assert [it.uid for it in in_order(dependents_first(items))] == ["c", "b", "x", "a"]
 
 
@@ -227,7 +237,7 @@ def test_a_service_loses_only_what_is_taken() -> None:
     assert item.value["spec"] == {**spec, "ports": [{"nodePort": 30080}, {}]}
     assert item.why == "node port 30081 is taken by shop/web: it gets a new one"
 
-    refused = Answer(422, {"details": {"causes": [{"field": "spec.clusterIPs"}]}})
+    refused = ApiResponse(422, {"details": {"causes": [{"field": "spec.clusterIPs"}]}})
     other = without_refused_address(item, refused)
     assert other is not None
     assert other.value["spec"] == {"ports": [{"nodePort": 30080}, {}]}
@@ -235,15 +245,15 @@ def test_a_service_loses_only_what_is_taken() -> None:
 
 
 def test_a_cluster_is_the_same_another_or_not_checked() -> None:
-    answer = Answer(200, {"metadata": {"uid": "a"}})
+    answer = ApiResponse(200, {"metadata": {"uid": "a"}})
     assert check_cluster("a", answer, ()) == ""
     assert check_cluster("b", answer, ("other-cluster",)).startswith("another cluster")
-    assert check_cluster("a", Answer(403), ()).startswith("not checked")
+    assert check_cluster("a", ApiResponse(403), ()).startswith("not checked")
     assert check_cluster("", answer, ()).startswith("not checked")
     with pytest.raises(RefusedError, match="--override other-cluster"):
         check_cluster("b", answer, ())
     with pytest.raises(UnreachableError):
-        check_cluster("a", Answer(503), ())
+        check_cluster("a", ApiResponse(503), ())
 
 
 # --- requests ------------------------------------------------------------------------------------------------
@@ -251,16 +261,16 @@ def test_a_cluster_is_the_same_another_or_not_checked() -> None:
 
 def test_writes_go_to_the_objects_own_path() -> None:
     value = {**made("Role"), "apiVersion": "rbac.authorization.k8s.io/v1"}
-    item = Item(ObjectKey("roles", "shop", "shop:reader"), Fate.CREATE, "", value)
+    item = Item(ObjectKey("roles", "shop", "shop:reader"), RecoveryAction.CREATE, "", value)
     folder = "/apis/rbac.authorization.k8s.io/v1/namespaces/shop/roles"
     options = "?fieldManager=orchestrator&fieldValidation=Strict"
     assert (write(item).method, write(item).path) == ("POST", folder + options)
-    replaced = write(Item(item.key, Fate.REPLACE, "", value))
+    replaced = write(Item(item.key, RecoveryAction.REPLACE, "", value))
     assert (replaced.method, replaced.path) == ("PUT", f"{folder}/shop%3Areader{options}")
 
 
 def test_a_rehearsal_is_in_a_namespace_that_exists() -> None:
-    item = Item(ObjectKey("configmaps", "shop", "web"), Fate.CREATE, "", made("ConfigMap"))
+    item = Item(ObjectKey("configmaps", "shop", "web"), RecoveryAction.CREATE, "", made("ConfigMap"))
     request = write(item, rehearse_in="default")
     assert request.path.startswith("/api/v1/namespaces/default/configmaps?")
     assert request.path.endswith("&dryRun=All")
@@ -269,7 +279,7 @@ def test_a_rehearsal_is_in_a_namespace_that_exists() -> None:
 
 
 def test_the_default_account_is_merged_with_the_one_that_a_controller_makes() -> None:
-    account = Item(ObjectKey("serviceaccounts", "shop", "default"), Fate.CREATE, "", made("ServiceAccount"))
+    account = Item(ObjectKey("serviceaccounts", "shop", "default"), RecoveryAction.CREATE, "", made("ServiceAccount"))
     assert (write(account).method, write(account).media) == ("PATCH", APPLY_PATCH)
 
 
@@ -286,22 +296,24 @@ def test_the_default_account_is_merged_with_the_one_that_a_controller_makes() ->
     ],
 )
 def test_what_comes_too_early_is_tried_again(status: int, body: dict[str, Any], early: bool) -> None:
-    item = Item(DEPLOYMENT, Fate.CREATE)
-    assert is_early(item, Answer(status, body)) is early
+    item = Item(DEPLOYMENT, RecoveryAction.CREATE)
+    assert is_early(item, ApiResponse(status, body)) is early
 
 
 def test_an_object_that_was_written_since_the_plan_is_not_tried_again() -> None:
-    assert not is_early(Item(DEPLOYMENT, Fate.REPLACE), Answer(409, {"reason": "Conflict"}))
+    assert not is_early(Item(DEPLOYMENT, RecoveryAction.REPLACE), ApiResponse(409, {"reason": "Conflict"}))
 
 
 @given(JSON)
 def test_any_answer_is_data(body: Any) -> None:
-    found = decide(DEPLOYMENT, made("Pod"), Answer(200, {"metadata": body, "spec": body, "kind": "Pod"}), replaces=True)
-    assert found.fate in (Fate.IN_THE_WAY, Fate.SAME, Fate.REPLACE)
+    found = decide(
+        DEPLOYMENT, made("Pod"), ApiResponse(200, {"metadata": body, "spec": body, "kind": "Pod"}), replaces=True
+    )
+    assert found.fate in (RecoveryAction.IN_THE_WAY, RecoveryAction.SAME, RecoveryAction.REPLACE)
 
 
 def test_a_refused_secret_shows_no_value() -> None:
-    answer = Answer(422, {"message": 'Secret "a" is invalid: data[b]: Invalid value: "hunter2": no'})
-    item = Item(ObjectKey("secrets", "shop", "a"), Fate.CREATE, "", made("Secret", data={"b": "hunter2"}))
+    answer = ApiResponse(422, {"message": 'Secret "a" is invalid: data[b]: Invalid value: "hunter2": no'})
+    item = Item(ObjectKey("secrets", "shop", "a"), RecoveryAction.CREATE, "", made("Secret", data={"b": "hunter2"}))
     assert refusal(item, answer) == 'Secret "a" is invalid: data[b]'
     assert "hunter2" not in repr((item, write(item), answer))

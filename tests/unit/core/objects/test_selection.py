@@ -2,9 +2,9 @@
 
 import pytest
 
-from orchestrator.core.objects.recovery import Fate
+from orchestrator.core.objects.recovery import RecoveryAction
 from orchestrator.core.objects.selection import skipped
-from orchestrator.etcd.registry import ObjectKey
+from orchestrator.kubernetes.registry import ObjectKey
 
 
 def made(kind, version="v1", name="web", owner=None, **parts):
@@ -35,14 +35,14 @@ def fate(resource, value, *others, live=None):
     ],
 )
 def test_only_a_known_controller_recreates(resource, owner, is_recreated):
-    assert (fate(resource, made("Thing", owner=owner)) is Fate.MADE_AGAIN) is is_recreated
+    assert (fate(resource, made("Thing", owner=owner)) is RecoveryAction.MADE_AGAIN) is is_recreated
 
 
 def test_a_controller_that_is_gone_recreates_nothing():
     pod = made("Pod", owner=("apps/v1", "ReplicaSet"))
     assert fate("pods", pod, live=()) is None
-    assert fate("pods", pod, live={("shop", "ReplicaSet-uid")}) is Fate.MADE_AGAIN
-    assert fate("pods", pod, ("replicasets", made("ReplicaSet", "apps/v1")), live=()) is Fate.MADE_AGAIN
+    assert fate("pods", pod, live={("shop", "ReplicaSet-uid")}) is RecoveryAction.MADE_AGAIN
+    assert fate("pods", pod, ("replicasets", made("ReplicaSet", "apps/v1")), live=()) is RecoveryAction.MADE_AGAIN
 
 
 def test_a_paused_deployment_recreates_nothing():
@@ -55,18 +55,18 @@ def test_only_a_generated_token_is_recreated():
     secret["metadata"]["annotations"] = {"kubernetes.io/service-account.name": "web"}
     assert fate("secrets", secret) is None
     secret["metadata"]["name"] = "web-token-x7k2p"
-    assert fate("secrets", secret) is Fate.MADE_AGAIN
+    assert fate("secrets", secret) is RecoveryAction.MADE_AGAIN
 
 
 def test_the_default_account_comes_back_with_what_it_was_given():
     account = made("ServiceAccount", name="default", secrets=[{"name": "default-token-x7k2p"}])
-    assert fate("serviceaccounts", account) is Fate.MADE_AGAIN
+    assert fate("serviceaccounts", account) is RecoveryAction.MADE_AGAIN
     assert fate("serviceaccounts", account | {"imagePullSecrets": [{"name": "registry"}]}) is None
 
 
 def test_endpoints_are_recreated_only_for_a_service_with_a_selector():
     selecting = ("services", made("Service", spec={"selector": {"app": "web"}}))
-    assert fate("endpoints", made("Endpoints"), selecting) is Fate.MADE_AGAIN
+    assert fate("endpoints", made("Endpoints"), selecting) is RecoveryAction.MADE_AGAIN
     assert fate("endpoints", made("Endpoints"), ("services", made("Service", spec={}))) is None
 
 
@@ -97,9 +97,9 @@ def condition(name, status):
     ],
 )
 def test_finished_work_is_skipped(version, kind, status, has_ended):
-    assert (fate("things", made(kind, version, status=status)) is Fate.ENDED) is has_ended
+    assert (fate("things", made(kind, version, status=status)) is RecoveryAction.ENDED) is has_ended
 
 
 @pytest.mark.parametrize("resource", ["restores.velero.io", "backups.velero.io", "nodes", "volumeattachments"])
 def test_what_velero_never_restores_is_skipped(resource):
-    assert fate(resource, made("Thing")) is Fate.EXCLUDED
+    assert fate(resource, made("Thing")) is RecoveryAction.EXCLUDED

@@ -2,21 +2,21 @@
 
 from __future__ import annotations
 
-from orchestrator.core.hosts.api_calls import Answer
+from orchestrator.core.hosts.api_calls import ApiResponse
 from orchestrator.core.objects.served_versions import definition_v1, in_served_version
 
 CLAIM = {"apiVersion": "resource.k8s.io/v1beta2", "kind": "ResourceClaim"}
 
 
-def group(*versions: str) -> Answer:
+def group(*versions: str) -> ApiResponse:
     served = [{"groupVersion": f"resource.k8s.io/{version}"} for version in versions]
-    return Answer(200, {"versions": served, "preferredVersion": served[0]})
+    return ApiResponse(200, {"versions": served, "preferredVersion": served[0]})
 
 
 def test_an_object_changes_its_version_only_if_it_must() -> None:
     assert in_served_version(CLAIM, group("v1", "v1beta2")) == CLAIM
     assert in_served_version(CLAIM, group("v1"))["apiVersion"] == "resource.k8s.io/v1"
-    assert in_served_version(CLAIM, Answer(404)) == CLAIM
+    assert in_served_version(CLAIM, ApiResponse(404)) == CLAIM
     assert in_served_version({"apiVersion": "v1"}, None) == {"apiVersion": "v1"}
 
 

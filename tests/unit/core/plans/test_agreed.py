@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from orchestrator.core.hosts.view import Claim
+from orchestrator.core.hosts.host_facts import Claim
 from orchestrator.core.inventory.declared import HookPlace, VolumesHook
 from orchestrator.core.model.call import Exec
 from orchestrator.core.model.hooks import LocalHook
-from orchestrator.core.model.outcome import ActRecord, ActState
+from orchestrator.core.model.outcome import ActionRecord, ActionState
 from orchestrator.core.model.plan import Phase, Plan, Step
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.plans.agreed import (
@@ -123,6 +123,6 @@ def test_a_hook_must_be_in_the_operators_inventory() -> None:
 
 
 def test_a_worker_tells_nothing_about_the_masters() -> None:
-    began, restarted = (ActRecord(step, 1, ActState.ENDED, 0) for step in ("start.services", "workers.restart"))
+    began, restarted = (ActionRecord(step, 1, ActionState.ENDED, 0) for step in ("start.services", "workers.restart"))
     found = credible(plan(), {"worker-1": (began, restarted), "master-1": (began,)})
     assert found == {"worker-1": (restarted,), "master-1": (began,)}

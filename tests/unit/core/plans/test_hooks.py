@@ -9,7 +9,7 @@ import pytest
 
 from orchestrator.core.inventory.declared import HookPlace, Volumes, VolumesHook
 from orchestrator.core.model.hooks import BEGUN, Hook, LocalHook
-from orchestrator.core.model.outcome import ActRecord, ActState, Answer, Ended, Outcome
+from orchestrator.core.model.outcome import ActionOutcome, ActionRecord, ActionResult, ActionState, Answer
 from orchestrator.core.model.plan import Pause, Phase, Plan, Step
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.plans.leave_out import leave_out
@@ -21,8 +21,8 @@ from orchestrator.core.runs.progress import Before, failure_of, is_confirmed, ju
 from orchestrator.core.runs.result import StepEnd
 from orchestrator.core.runs.status import State, forgotten, phase_states
 from orchestrator.distros import KUBLR
-from orchestrator.errors import NextStep, ours
-from orchestrator.etcd.frozen import canonical_json
+from orchestrator.errors import NextStep, suggest_command
+from orchestrator.frozen import canonical_json
 from tests.support.builders import DATA, LAPTOP, RUN, inventory, masters, plan, snapshot_facts
 
 MASTERS = ("master-1", "master-2", "master-3")
@@ -123,9 +123,9 @@ def test_a_lost_master_takes_nothing_of_a_hook_with_it() -> None:
 def undone(hook: Volumes | VolumesHook, begun: dict[str, str]) -> Undone:
     """RUN, whose hook has begun on these hosts under that name."""
     cluster, views = inventory(volumes=hook), masters()
-    records = {host: [ActRecord("stop.hold", 1, ActState.ENDED, 0)] for host in MASTERS}
+    records = {host: [ActionRecord("stop.hold", 1, ActionState.ENDED, 0)] for host in MASTERS}
     for host, name in begun.items():
-        records[host].append(ActRecord(name, 1, ActState.DIED))
+        records[host].append(ActionRecord(name, 1, ActionState.DIED))
     return Undone(
         plan=plan(cluster, views),
         inventory=cluster,
@@ -140,7 +140,9 @@ def undone(hook: Volumes | VolumesHook, begun: dict[str, str]) -> Undone:
 
 def undo_steps(made: Undone, kind: str = "abort") -> tuple[Step, ...]:
     if kind == "rollback":
-        started = {host: [*it, ActRecord("start.lift", 1, ActState.ENDED, 0)] for host, it in made.records.items()}
+        started = {
+            host: [*it, ActionRecord("start.lift", 1, ActionState.ENDED, 0)] for host, it in made.records.items()
+        }
         made = replace(made, records=started)
     phases = rollback.rollback(made) if kind == "rollback" else abort.abort(made)
     return next((phase.steps for phase in phases if phase.name is PhaseName.VOLUMES), ())
@@ -179,33 +181,33 @@ def test_what_has_not_begun_is_not_taken_back(hook: Volumes | VolumesHook) -> No
 
 HOOK_STEP = volumes(hooked(HookPlace.MASTERS)).steps[0]
 LOCAL_STEP = volumes(hooked(HookPlace.LAPTOP)).steps[0]
-ENDED, DIED, RUNNING, WAITING = ActState.ENDED, ActState.DIED, ActState.RUNNING, ActState.WAITING
+ENDED, DIED, RUNNING, WAITING = ActionState.ENDED, ActionState.DIED, ActionState.RUNNING, ActionState.WAITING
 
 
-def ended(attempt: int, code: int) -> ActRecord:
-    return ActRecord("volumes.hook", attempt, ENDED, code)
+def ended(attempt: int, code: int) -> ActionRecord:
+    return ActionRecord("volumes.hook", attempt, ENDED, code)
 
 
-def begun(attempt: int, state: ActState = ENDED) -> ActRecord:
-    return ActRecord(f"volumes.hook{BEGUN}", attempt, state, 0)
+def begun(attempt: int, state: ActionState = ENDED) -> ActionRecord:
+    return ActionRecord(f"volumes.hook{BEGUN}", attempt, state, 0)
 
 
 @pytest.mark.parametrize(
     ("records", "before"),
     [
         ((), Before.NEVER),
-        ((ActRecord("volumes.hook", 1, WAITING),), Before.NEVER),
+        ((ActionRecord("volumes.hook", 1, WAITING),), Before.NEVER),
         ((ended(1, 0),), Before.DONE),
         ((ended(1, 3),), Before.FAILED),
         ((ended(1, 127),), Before.FAILED),  # no such program: it did nothing
         ((ended(1, 124),), Before.DIED),  # its time was over
         ((ended(1, 137),), Before.DIED),  # SIGKILL
-        ((ActRecord("volumes.hook", 1, DIED),), Before.DIED),
-        ((ended(1, 3), ActRecord("volumes.hook", 2, DIED)), Before.DIED),
-        ((ended(2, 0), ActRecord("volumes.hook", 1, DIED)), Before.DONE),  # the operator's word
+        ((ActionRecord("volumes.hook", 1, DIED),), Before.DIED),
+        ((ended(1, 3), ActionRecord("volumes.hook", 2, DIED)), Before.DIED),
+        ((ended(2, 0), ActionRecord("volumes.hook", 1, DIED)), Before.DONE),  # the operator's word
     ],
 )
-def test_only_what_a_hook_says_itself_counts(records: tuple[ActRecord, ...], before: Before) -> None:
+def test_only_what_a_hook_says_itself_counts(records: tuple[ActionRecord, ...], before: Before) -> None:
     assert judge_past(HOOK_STEP, records) is before
 
 
@@ -221,7 +223,7 @@ def test_only_what_a_hook_says_itself_counts(records: tuple[ActRecord, ...], bef
         ((begun(1), ended(2, 0)), Before.DONE),
     ],
 )
-def test_a_hook_on_a_laptop_that_began_and_did_not_end(records: tuple[ActRecord, ...], before: Before) -> None:
+def test_a_hook_on_a_laptop_that_began_and_did_not_end(records: tuple[ActionRecord, ...], before: Before) -> None:
     assert judge_past(LOCAL_STEP, records) is before
 
 
@@ -257,17 +259,17 @@ def test_a_hook_whose_end_one_master_alone_knows_is_not_forgotten() -> None:
     made = hooked(HookPlace.LAPTOP)
     before = made.phases[: [phase.name for phase in made.phases].index(PhaseName.VOLUMES)]
     done = {
-        host: [ActRecord(it.name, 1, ENDED, 0) for phase in before for it in phase.steps if it.host == host]
+        host: [ActionRecord(it.name, 1, ENDED, 0) for phase in before for it in phase.steps if it.host == host]
         for host in MASTERS
     }
     done["master-2"].append(ended(1, 0))
-    done["master-3"].append(ActRecord("start.lift", 1, ENDED, 0))
+    done["master-3"].append(ActionRecord("start.lift", 1, ENDED, 0))
     assert forgotten(made, done) == {}
 
 
 # --- what leads on ----------------------------------------------------------------------------------------
 
-AGAIN = (f"; `resume` runs it again, and with {ANSWER_FLAG} skips it as done", ours("resume", "r1"))
+AGAIN = (f"; `resume` runs it again, and with {ANSWER_FLAG} skips it as done", suggest_command("resume", "r1"))
 LOOK = (f"; check what it did, and resume with {ANSWER_FLAG} once its work is done", None)
 
 
@@ -275,13 +277,13 @@ LOOK = (f"; check what it did, and resume with {ANSWER_FLAG} once its work is do
 @pytest.mark.parametrize(
     ("outcome", "following"),
     [
-        (Outcome(Ended.FAILED, 3), AGAIN),
-        (Outcome(Ended.FAILED, 124), LOOK),
-        (Outcome(Ended.DIED), LOOK),
-        (Outcome(Ended.LOST), ("", ours("resume", "r1"))),  # it may be running there still
+        (ActionOutcome(ActionResult.FAILED, 3), AGAIN),
+        (ActionOutcome(ActionResult.FAILED, 124), LOOK),
+        (ActionOutcome(ActionResult.DIED), LOOK),
+        (ActionOutcome(ActionResult.LOST), ("", suggest_command("resume", "r1"))),  # it may be running there still
     ],
 )
-def test_the_command_after_a_hook(step: Step, outcome: Outcome, following: tuple[str, NextStep | None]) -> None:
+def test_the_command_after_a_hook(step: Step, outcome: ActionOutcome, following: tuple[str, NextStep | None]) -> None:
     found = failure_of(PhaseName.VOLUMES, [StepEnd.failed(step, outcome)], "r1")
     words, command = following
     assert (found.exit_code, found.next_step) == (10, command)
@@ -290,10 +292,10 @@ def test_the_command_after_a_hook(step: Step, outcome: Outcome, following: tuple
 
 def test_the_command_after_a_hook_in_doubt() -> None:
     refused = StepEnd(HOOK_STEP, False, Answer.NO, refusal(HOOK_STEP, Before.DIED))
-    failed = StepEnd.failed(HOOK_STEP, Outcome(Ended.FAILED, 3))
+    failed = StepEnd.failed(HOOK_STEP, ActionOutcome(ActionResult.FAILED, 3))
     found = failure_of(PhaseName.VOLUMES, [failed, refused], "r1")
     assert found.message.endswith("\n" + LOOK[0].removeprefix("; "))
     assert found.next_step is None
     again = HOOK_STEP.model_copy(update={"rerunnable": True})
-    died = StepEnd.failed(again, Outcome(Ended.DIED))
+    died = StepEnd.failed(again, ActionOutcome(ActionResult.DIED))
     assert failure_of(PhaseName.VOLUMES, [died], "r1").message.endswith(AGAIN[0])

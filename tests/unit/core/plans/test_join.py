@@ -9,7 +9,7 @@ import pytest
 
 from orchestrator.core.checks import WAL_BYTES
 from orchestrator.core.checks.member import check_join, room_to_join
-from orchestrator.core.hosts.view import Disk, MasterView
+from orchestrator.core.hosts.host_facts import Disk, HostFacts
 from orchestrator.core.model.call import Exec
 from orchestrator.core.model.finding import Severity
 from orchestrator.core.model.plan import Judge, Order
@@ -22,7 +22,7 @@ FAILED = "master-2"
 GIB = 1 << 30
 
 
-def views(*silent: str, other_cluster: str = "") -> dict[str, MasterView]:
+def views(*silent: str, other_cluster: str = "") -> dict[str, HostFacts]:
     found = masters(3, quorum=True)
     for name in silent:
         found[name] = altered(found[name], live=None)
@@ -44,7 +44,7 @@ def views(*silent: str, other_cluster: str = "") -> dict[str, MasterView]:
     ],
     ids=["one failed", "two failed", "two clusters", "none failed", "it is in a cluster of its own"],
 )
-def test_only_a_member_that_the_others_can_carry(seen: Mapping[str, MasterView], blocked_by: str) -> None:
+def test_only_a_member_that_the_others_can_carry(seen: Mapping[str, HostFacts], blocked_by: str) -> None:
     found = check_join(seen, FAILED, aided=False)
     assert [finding.name for finding in found if finding.severity is Severity.BLOCK] == [blocked_by] * bool(blocked_by)
 
@@ -59,7 +59,7 @@ def test_a_failed_master_has_no_other_member_removed(name: str, peer: str) -> No
     assert (finding.name, finding.can_override) == ("members", False)
 
 
-def listing(*members: str, learners: frozenset[str] = frozenset()) -> dict[str, MasterView]:
+def listing(*members: str, learners: frozenset[str] = frozenset()) -> dict[str, HostFacts]:
     """What masters show of a cluster that lists these members. Only those that it lists answer."""
     urls: dict[str, tuple[str, ...]] = {name: (f"https://{name}.kublr.local:2380",) for name in members}
     found = {}
@@ -90,7 +90,7 @@ def listing(*members: str, learners: frozenset[str] = frozenset()) -> dict[str, 
     ],
 )
 def test_a_cluster_grows_if_the_members_that_it_lists_are_a_quorum(
-    seen: Mapping[str, MasterView], aided: bool, said: list[str]
+    seen: Mapping[str, HostFacts], aided: bool, said: list[str]
 ) -> None:
     """How many masters the inventory has does not matter: after a disaster the cluster lists fewer."""
     assert [finding.name for finding in check_join(seen, FAILED, aided=aided)] == said
@@ -129,7 +129,7 @@ def test_member_that_is_added_already_is_not_blocked_by_a_dead_voter() -> None:
 
 def with_disks(
     data: Disk, log: Disk | None = None, *, state: Disk | None = None, program: str = "", database_bytes: int = GIB
-) -> dict[str, MasterView]:
+) -> dict[str, HostFacts]:
     """The failed member has 2 GiB of old data; the others' database has that size, and more lies beside it."""
     seen = views(FAILED)
     others = {name: altered(view, database_bytes=database_bytes, data_bytes=9 * GIB) for name, view in seen.items()}
@@ -140,7 +140,7 @@ def with_disks(
     return others | {FAILED: altered(failed, config=etcd, database_bytes=2 * GIB, data_bytes=3 * GIB)}
 
 
-def refused(seen: Mapping[str, MasterView], *, aided: bool = False) -> list[str]:
+def refused(seen: Mapping[str, HostFacts], *, aided: bool = False) -> list[str]:
     found = tuple(room_to_join(inventory().host(FAILED), seen, aided=aided))
     assert {(it.name, it.severity, it.host, it.can_override) for it in found} <= {
         ("disk", Severity.BLOCK, FAILED, False)

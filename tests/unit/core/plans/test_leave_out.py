@@ -6,7 +6,7 @@ import pytest
 
 from orchestrator.core.checks import Method, blockers, check_all
 from orchestrator.core.hosts.etcd_tools import Tool, ToolPlace
-from orchestrator.core.hosts.view import MasterView
+from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.declared import Volumes
 from orchestrator.core.inventory.inventory import Inventory, Role
 from orchestrator.core.model.plan import Pause, Plan
@@ -15,7 +15,7 @@ from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.plans.leave_out import leave_out, refuse_minority
 from orchestrator.core.report.result import result_lines
 from orchestrator.core.runs.result import Result
-from orchestrator.errors import RefusedError, UsageError, ours
+from orchestrator.errors import RefusedError, UsageError, suggest_command
 from tests.support.builders import altered, inventory, masters, plan
 
 LOST = "master-2"
@@ -62,11 +62,11 @@ def test_without_saying_so_it_is_missed() -> None:
 SIZES = [(2, 1), (3, 2), (4, 2), (5, 3), (7, 6)]
 
 
-def with_tool(count: int = 3) -> dict[str, MasterView]:
+def with_tool(count: int = 3) -> dict[str, HostFacts]:
     return {name: altered(view, tools=(ETCDUTL,)) for name, view in masters(count).items()}
 
 
-def without_first(count: int, lost: int) -> tuple[Inventory, dict[str, MasterView]]:
+def without_first(count: int, lost: int) -> tuple[Inventory, dict[str, HostFacts]]:
     names = [f"master-{number + 1}" for number in range(lost)]
     return inventory(count).leave_out(names), {name: it for name, it in with_tool(count).items() if name not in names}
 
@@ -113,7 +113,7 @@ def test_the_plan_says_how_large_the_cluster_will_be(members: int, lost: int, sa
 
 
 def test_a_run_that_loses_its_quorum_cannot_go_on() -> None:
-    way_back = ours("abort")
+    way_back = suggest_command("abort")
     whole = plan(views=with_tool(), strategy="manual")
     made = leave_out(whole, ["master-2", "master-3"])
     with pytest.raises(RefusedError, match="1 of 3 members would remain, which is not a quorum") as refused:

@@ -6,6 +6,7 @@ from dataclasses import replace
 
 import pytest
 
+from orchestrator.core.backups.catalog import FileFacts
 from orchestrator.core.model.plan import Estimate, Plan, Push
 from orchestrator.core.model.step_name import PhaseName, StepName, step_name
 from orchestrator.core.plans.put_back import Change, PutBack, UndoPutBack
@@ -14,7 +15,6 @@ from orchestrator.core.report.outlook import outlook
 from orchestrator.core.report.result import result_lines
 from orchestrator.core.runs.result import Result
 from orchestrator.core.scripts import used_by
-from orchestrator.core.snapshots.backups import FileFacts
 from tests.support import builders
 from tests.support.builders import LAPTOP, MADE_AT_UTC, RUN, altered, scripts
 

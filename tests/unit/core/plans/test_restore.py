@@ -11,6 +11,7 @@ from typing import Any
 import jsonschema
 import pytest
 
+from orchestrator.core.backups.locations import OnHost
 from orchestrator.core.hosts.etcd_tools import Tool, ToolPlace
 from orchestrator.core.inventory.declared import Restart
 from orchestrator.core.inventory.inventory import Inventory
@@ -22,10 +23,9 @@ from orchestrator.core.plans.restore import Restore, strategy_of
 from orchestrator.core.plans.steps import script_of
 from orchestrator.core.plans.summary import estimate, facts_of, lost, tenants_lost
 from orchestrator.core.plans.workers import restart_workers
-from orchestrator.core.snapshots.locations import OnHost
 from orchestrator.distros import DISTROS, KUBEADM, KUBLR
 from orchestrator.etcd.details import Bump
-from orchestrator.etcd.frozen import canonical_json
+from orchestrator.frozen import canonical_json
 from tests.support.builders import LAPTOP, REVISION, RUN, altered, inventory, masters, plan, scripts, snapshot_facts
 from tests.unit.core.plans.sample_plan import golden_plan
 

@@ -8,10 +8,10 @@ from dataclasses import replace
 import pytest
 
 from orchestrator.core.hosts.distro import Distro
-from orchestrator.core.hosts.view import Claim, LiveMember, MasterView
+from orchestrator.core.hosts.host_facts import Claim, HostFacts, LiveMember
 from orchestrator.core.inventory.declared import Restart, Volumes
 from orchestrator.core.model.call import Script
-from orchestrator.core.model.outcome import ActRecord, ActState, Answer
+from orchestrator.core.model.outcome import ActionRecord, ActionState, Answer
 from orchestrator.core.model.plan import Judge, Pause, Phase, PlanKind
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.plans.join import Join
@@ -25,7 +25,7 @@ from orchestrator.core.runs.result import Result
 from orchestrator.core.runs.status import is_released
 from orchestrator.core.scripts import used_by
 from orchestrator.distros import KUBEADM, KUBLR
-from orchestrator.errors import RefusedError, ours
+from orchestrator.errors import RefusedError, suggest_command
 from orchestrator.etcd.members import HashKv
 from tests.support.builders import DATA, LAPTOP, RUN, altered, etcd_of, inventory, masters, plan, scripts
 
@@ -35,8 +35,8 @@ KEPT = f"{DATA}.kr-{RUN}"
 STARTED = ("claim.take", "stop.hold", "keep.copy", "commit.schedule", "start.lift")
 
 
-def records(*steps: str, state: ActState = ActState.ENDED) -> dict[str, Sequence[ActRecord]]:
-    return {host: [ActRecord(step, 1, state, 0) for step in steps] for host in MASTERS}
+def records(*steps: str, state: ActionState = ActionState.ENDED) -> dict[str, Sequence[ActionRecord]]:
+    return {host: [ActionRecord(step, 1, state, 0) for step in steps] for host in MASTERS}
 
 
 def undone(
@@ -89,7 +89,10 @@ def test_an_undo_is_complete_when_it_has_released_every_master(kind: PlanKind, p
     made = plan().model_copy(update={"kind": kind, "phases": phases, "undoes": RUN, "snapshot": None})
     done = {
         host: [
-            ActRecord(step.name, 1, ActState.ENDED, 0) for phase in phases for step in phase.steps if step.host == host
+            ActionRecord(step.name, 1, ActionState.ENDED, 0)
+            for phase in phases
+            for step in phase.steps
+            if step.host == host
         ]
         for host in MASTERS
     }
@@ -141,7 +144,7 @@ def test_an_abort_takes_nothing_over_while_a_disk_is_not_mounted() -> None:
 
 
 def test_an_abort_puts_the_data_back_where_the_run_had_found_it() -> None:
-    def sought(path: str) -> dict[str, MasterView]:
+    def sought(path: str) -> dict[str, HostFacts]:
         views = masters().items()
         return {
             name: altered(it, config=replace(etcd_of(it), seeks_member=True, member_path=path)) for name, it in views
@@ -157,11 +160,11 @@ def test_an_abort_puts_the_data_back_where_the_run_had_found_it() -> None:
 def test_an_abort_after_a_start_is_refused(quorum: bool, following: str) -> None:
     with pytest.raises(RefusedError, match="is past its point of no return") as refused:
         abort.abort(undone(*STARTED, quorum=quorum))
-    assert refused.value.next_step == ours(following, RUN)
+    assert refused.value.next_step == suggest_command(following, RUN)
 
 
 def test_a_start_that_was_only_handed_over_has_not_begun() -> None:
-    waiting = replace(undone(), records=records("stop.hold", "start.lift", state=ActState.WAITING))
+    waiting = replace(undone(), records=records("stop.hold", "start.lift", state=ActionState.WAITING))
     assert names(abort.abort(waiting)) == ["claim", "commit", "release"]
 
 
@@ -243,7 +246,7 @@ def test_no_rollback_without_the_kept_data() -> None:
 def test_no_rollback_of_what_has_started_nothing() -> None:
     with pytest.raises(RefusedError) as refused:
         rollback.rollback(undone("claim.take", "stop.hold"))
-    assert refused.value.next_step == ours("abort", RUN)
+    assert refused.value.next_step == suggest_command("abort", RUN)
 
 
 @pytest.mark.parametrize(("quorum", "removed"), [(True, 3), (False, 0)])
@@ -294,7 +297,7 @@ def test_a_log_that_lies_apart_goes_with_its_data_or_alone(kept: str, removed: l
 def test_no_finish_of_an_open_run() -> None:
     with pytest.raises(RefusedError, match="is still open") as refused:
         finish.finish(undone("workers.restart", paths=PATHS))
-    assert refused.value.next_step == ours("resume", RUN)
+    assert refused.value.next_step == suggest_command("resume", RUN)
 
 
 def test_nothing_to_finish() -> None:
@@ -354,7 +357,7 @@ def test_an_agent_has_made_what_it_has_made() -> None:
 def test_what_has_stopped_services_is_not_unlocked(steps: tuple[str, ...]) -> None:
     with pytest.raises(RefusedError, match="has begun to stop") as refused:
         unlock.unlock(undone(*steps))
-    assert refused.value.next_step == ours("resume", RUN)
+    assert refused.value.next_step == suggest_command("resume", RUN)
 
 
 def test_what_holds_services_down_is_not_unlocked() -> None:

@@ -3,11 +3,11 @@
 import pytest
 
 from orchestrator.core.hosts.completion import complete
+from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.kubelet import Kubelet
-from orchestrator.core.hosts.view import MasterView
 from orchestrator.core.inventory.declared import Restart
 from orchestrator.core.model.step_name import PhaseName
-from orchestrator.core.plans.current_workers import disrupts_more, merge_workers, with_workers, workers_differ
+from orchestrator.core.plans.workers import disrupts_more, merge_workers, with_workers, workers_differ
 from orchestrator.core.report.plan import consequences, footer
 from orchestrator.distros import KUBLR
 from orchestrator.etcd.details import Bump
@@ -39,14 +39,14 @@ def test_confirmation_of_a_gentler_policy_does_not_say_reboot():
 
 @pytest.mark.parametrize(("runtime", "ends_pods"), [("docker", ""), ("containerd", "yes")])
 def test_kublr_ends_containers_with_old_watches_on_both_runtimes(runtime, ends_pods):
-    views = masters() | {"worker-1": MasterView("worker-1", kubelet=Kubelet(running_on=(runtime,)))}
+    views = masters() | {"worker-1": HostFacts("worker-1", kubelet=Kubelet(running_on=(runtime,)))}
     made = plan(complete(inventory(3, 1, restart=Restart.SERVICES), views, {}), views)
     values = restarts(made)["worker-1"].act.values
     assert (values["pods"], "docker.service" in values["units"]) == (ends_pods, runtime == "docker")
 
 
 def test_worker_that_does_not_answer_comes_last():
-    assert list(restarts(plan(views=masters() | {"worker-2": MasterView("worker-2")}))) == ["worker-2", "worker-1"]
+    assert list(restarts(plan(views=masters() | {"worker-2": HostFacts("worker-2")}))) == ["worker-2", "worker-1"]
 
 
 @pytest.mark.parametrize("current", [inventory().leave_out(["worker-2"]), inventory(3, 1)])

@@ -8,11 +8,11 @@ from datetime import UTC, datetime
 
 import pytest
 
-from orchestrator.core.hosts.facts import parse_facts
+from orchestrator.core.hosts.fact_blocks import parse_facts
 from orchestrator.core.hosts.http import HttpAnswer, parse_http
 from orchestrator.core.model.call import Exec
-from orchestrator.core.model.outcome import Answer, Failure, Output, Verdict
-from orchestrator.core.model.plan import Judge, Look, Probe
+from orchestrator.core.model.outcome import Answer, Failure, Output, ProbeVerdict
+from orchestrator.core.model.plan import Judge, Probe, Query
 from orchestrator.core.proof.judges import judge, read_shown
 from tests.support.facts_text import MARK, facts_text
 from tests.support.kubernetes_objects import lease_bytes, node_bytes
@@ -21,7 +21,7 @@ RESTARTED_AT = 1_795_360_500
 
 
 def probe(*hosts: str, by: Judge = Judge.EXIT, **expect: str) -> Probe:
-    return Probe(looks=tuple(Look(host=host, call=Exec(argv=("true",))) for host in hosts), judge=by, expect=expect)
+    return Probe(looks=tuple(Query(host=host, call=Exec(argv=("true",))) for host in hosts), judge=by, expect=expect)
 
 
 def printed(**facts: str) -> bytes:
@@ -32,24 +32,24 @@ def printed(**facts: str) -> bytes:
 
 
 def test_exit_0_on_all_hosts_is_yes() -> None:
-    assert judge(probe("a", "b"), [Output(0), Output(0)]) == Verdict(Answer.YES)
+    assert judge(probe("a", "b"), [Output(0), Output(0)]) == ProbeVerdict(Answer.YES)
 
 
 @pytest.mark.parametrize(
     ("output", "verdict"),
     [
-        (Output(1, b"port 2380 still listens\n"), Verdict(Answer.NO, {"b": "port 2380 still listens"})),
-        (Output(1, b"", b"on stderr\n"), Verdict(Answer.NO, {"b": "on stderr"})),
-        (Output(1), Verdict(Answer.NO, {"b": "not yet"})),
-        (Output(127, b"", b"sh: not found"), Verdict(Answer.UNKNOWN, {"b": "sh: not found"})),
+        (Output(1, b"port 2380 still listens\n"), ProbeVerdict(Answer.NO, {"b": "port 2380 still listens"})),
+        (Output(1, b"", b"on stderr\n"), ProbeVerdict(Answer.NO, {"b": "on stderr"})),
+        (Output(1), ProbeVerdict(Answer.NO, {"b": "not yet"})),
+        (Output(127, b"", b"sh: not found"), ProbeVerdict(Answer.UNKNOWN, {"b": "sh: not found"})),
         (
             Output(None, failure=Failure.UNREACHABLE, detail="timed out"),
-            Verdict(Answer.UNKNOWN, {"b": "unreachable: timed out"}),
+            ProbeVerdict(Answer.UNKNOWN, {"b": "unreachable: timed out"}),
         ),
-        (Output(None, failure=Failure.SUDO), Verdict(Answer.UNKNOWN, {"b": "sudo"})),
+        (Output(None, failure=Failure.SUDO), ProbeVerdict(Answer.UNKNOWN, {"b": "sudo"})),
     ],
 )
-def test_failure_on_one_host(output: Output, verdict: Verdict) -> None:
+def test_failure_on_one_host(output: Output, verdict: ProbeVerdict) -> None:
     assert judge(probe("a", "b"), [Output(0), output]) == verdict
 
 
@@ -102,7 +102,7 @@ def test_one_member_and_all_members() -> None:
 
 def test_silent_member_makes_verdict_unknown() -> None:
     outputs = [Output(0, printed(**PROVEN)), Output(None, failure=Failure.TIMEOUT)]
-    assert judge(probe("a", "b", by=Judge.AGREE, **EXPECT), outputs) == Verdict(
+    assert judge(probe("a", "b", by=Judge.AGREE, **EXPECT), outputs) == ProbeVerdict(
         Answer.UNKNOWN, {"b": "timeout"}, slow=("b",)
     )
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from orchestrator.adapters.screen.run_tables import print_result
-from orchestrator.app.served import old_pods_error
+from orchestrator.app.runs.served import old_pods_error
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.model.proof import Proof
 from orchestrator.core.proof.old_pods import Ages, find_old_pods, looks_at_pods, read_ages

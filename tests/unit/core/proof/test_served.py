@@ -8,7 +8,7 @@ from collections.abc import Mapping
 import pytest
 
 from orchestrator.adapters.screen.run_tables import print_result
-from orchestrator.app.served import api_error
+from orchestrator.app.runs.served import api_error
 from orchestrator.core.model.cost import Cost, ResourceCount
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.model.proof import Proof
@@ -18,7 +18,7 @@ from orchestrator.core.proof.evidence import Evidence, ResourceEvidence, Stale, 
 from orchestrator.core.proof.served import Served, judge_served, may_be_transient
 from orchestrator.core.report.json_output import result_json
 from orchestrator.core.runs.result import Result
-from orchestrator.etcd.api_groups import served_as
+from orchestrator.kubernetes.api_groups import served_as
 from tests.support import builders
 from tests.support.facts_text import facts_text
 from tests.support.screens import Printed

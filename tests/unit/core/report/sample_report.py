@@ -7,7 +7,7 @@ from orchestrator.core.model.proof import Proof
 from orchestrator.core.report.run_report import End, Report, make_report
 from orchestrator.core.runs.result import Result
 from orchestrator.core.runs.timeline import Event
-from orchestrator.core.text import at_utc
+from orchestrator.core.text import format_utc
 from tests.support import builders
 
 BEGAN_S = 1795317000
@@ -22,7 +22,7 @@ def history(plan: Plan, *, reason: str = "") -> list[Event]:
     events: list[Event] = []
 
     def tell(kind: str, **fields: object) -> None:
-        events.append({"at_utc": at_utc(now_s), "kind": kind, **fields})
+        events.append({"at_utc": format_utc(now_s), "kind": kind, **fields})
 
     for attempt in ("1-5f1c0a", "2-77ab01"):
         tell("attempt", attempt=attempt, laptop=builders.LAPTOP, tool_version="0.1.0")

@@ -6,8 +6,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from orchestrator.core.hosts.view import Claim
-from orchestrator.core.model.outcome import ActRecord, ActState
+from orchestrator.core.hosts.host_facts import Claim
+from orchestrator.core.model.outcome import ActionRecord, ActionState
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.model.proof import Proof
 from orchestrator.core.report.outlook import Outlook, outlook
@@ -30,12 +30,12 @@ class Hosts:
     """Markers of a run whose plan is ``plan``, host by host."""
 
     plan: Plan
-    records: dict[str, list[ActRecord]] = field(default_factory=dict)
+    records: dict[str, list[ActionRecord]] = field(default_factory=dict)
 
     def mark(
-        self, host: str, step: str, state: ActState = ActState.ENDED, code: int | None = 0, attempt: int = 1
+        self, host: str, step: str, state: ActionState = ActionState.ENDED, code: int | None = 0, attempt: int = 1
     ) -> None:
-        self.records.setdefault(host, []).append(ActRecord(step, attempt, state, code))
+        self.records.setdefault(host, []).append(ActionRecord(step, attempt, state, code))
 
     def stands(self) -> Mapping[str, Mapping[State, tuple[str, ...]]]:
         return {one.phase.name: one.hosts for one in phase_states(self.plan, self.records)}
@@ -49,8 +49,8 @@ def in_stop() -> Hosts:
         hosts.mark(name, "stop.hold")
     for step in ("stop.unit.kublr", "stop.unit.kublr-kubelet", "stop.processes"):
         hosts.mark("master-1", step)
-    hosts.mark("master-2", "stop.unit.kublr", ActState.RUNNING, None)
-    hosts.mark("master-3", "stop.unit.kublr", ActState.DIED, None)
+    hosts.mark("master-2", "stop.unit.kublr", ActionState.RUNNING, None)
+    hosts.mark("master-3", "stop.unit.kublr", ActionState.DIED, None)
     return hosts
 
 

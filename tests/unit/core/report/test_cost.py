@@ -11,7 +11,7 @@ from orchestrator.core.cost.comparison import per_resource
 from orchestrator.core.model.cost import Changes, Cost, ResourceCost
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.report.json_output import plan_json
-from orchestrator.etcd.frozen import canonical_json
+from orchestrator.frozen import canonical_json
 from tests.support import builders
 from tests.support.screens import Printed, assert_golden
 

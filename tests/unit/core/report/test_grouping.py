@@ -9,17 +9,17 @@ from orchestrator.adapters.screen.live import LiveReporter
 from orchestrator.adapters.screen.plan_tables import print_plan
 from orchestrator.adapters.screen.run_tables import print_status
 from orchestrator.core.model.finding import Finding, Severity
-from orchestrator.core.model.outcome import ActRecord, ActState, Answer
+from orchestrator.core.model.outcome import ActionRecord, ActionState, Answer
 from orchestrator.core.model.plan import Step
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.plans.workers import Workers
 from orchestrator.core.report.outlook import outlook
 from orchestrator.core.runs.progress import failure_of
 from orchestrator.core.runs.result import StepEnd
-from orchestrator.core.text import few
+from orchestrator.core.text import truncate_list
 from orchestrator.distros import KUBLR
 from tests.support import builders
-from tests.support.screens import Printed, StillClock
+from tests.support.screens import ManualClock, Printed
 from tests.unit.adapters.screen.live_screen import _screen, _terminal
 from tests.unit.adapters.screen.plain_screen import Screen
 
@@ -27,8 +27,8 @@ WORKERS = tuple(f"worker-{number}" for number in range(1, 201))
 
 
 def test_few() -> None:
-    assert few([str(number) for number in range(10)])[-1] == "9"
-    assert few([str(number) for number in range(1210)])[9:] == ("9", "and 1,200 more")
+    assert truncate_list([str(number) for number in range(10)])[-1] == "9"
+    assert truncate_list([str(number) for number in range(1210)])[9:] == ("9", "and 1,200 more")
 
 
 def test_a_verbose_plan_shows_alike_commands_once(printed: Printed) -> None:
@@ -63,8 +63,8 @@ def test_of_many_warnings_the_first_and_of_blockers_all(printed: Printed) -> Non
 
 def test_status_tells_the_same_reason_once(printed: Printed) -> None:
     plan = builders.plan(builders.inventory(workers=200))
-    records = {name: [ActRecord("claim.take", 1, ActState.ENDED, 0)] for name in plan.masters}
-    records |= {name: [ActRecord("workers.restart", 1, ActState.RUNNING, None)] for name in WORKERS[:120]}
+    records = {name: [ActionRecord("claim.take", 1, ActionState.ENDED, 0)] for name in plan.masters}
+    records |= {name: [ActionRecord("workers.restart", 1, ActionState.RUNNING, None)] for name in WORKERS[:120]}
     text = printed(print_status, plan, records, {}, "prod-1.yml", outlook(plan, records, {}), width=200)
     assert "worker-1, worker-2, worker-3 and 117 more: workers.restart is running" in text
     assert text.count("is running") == 1
@@ -82,7 +82,7 @@ def test_an_error_names_the_first_failures() -> None:
     assert error.message.endswith("\n  and 190 more")
 
 
-def test_the_screen_shows_those_that_take_longest(clock: StillClock) -> None:
+def test_the_screen_shows_those_that_take_longest(clock: ManualClock) -> None:
     with LiveReporter(_terminal(), clock) as reporter:
         reporter.phase("workers", "restart the workers", WORKERS)
         for host in reversed(WORKERS[:100]):

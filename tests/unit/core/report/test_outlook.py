@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from orchestrator.core.hosts.view import Claim
-from orchestrator.core.model.outcome import ActRecord, ActState
+from orchestrator.core.hosts.host_facts import Claim
+from orchestrator.core.model.outcome import ActionRecord, ActionState
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.report.outlook import Outlook, outlook
@@ -17,13 +17,13 @@ DOWN = Outage(began_s=1000.0)
 BEFORE, PAST = "before the point of no return", "past the point of no return"
 
 
-def reached(phase: PhaseName, plan: Plan = PLAN) -> dict[str, list[ActRecord]]:
+def reached(phase: PhaseName, plan: Plan = PLAN) -> dict[str, list[ActionRecord]]:
     """The markers of a run that stopped after the first step of a phase."""
-    records: dict[str, list[ActRecord]] = {}
+    records: dict[str, list[ActionRecord]] = {}
     for it in plan.phases:
         steps = it.steps if it.name is not phase else [step for step in it.steps if step.name == it.steps[0].name]
         for step in steps:
-            records.setdefault(step.host, []).append(ActRecord(step.name, 1, ActState.ENDED, 0))
+            records.setdefault(step.host, []).append(ActionRecord(step.name, 1, ActionState.ENDED, 0))
         if it.name is phase:
             return records
     raise AssertionError(phase)

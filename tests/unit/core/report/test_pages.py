@@ -17,7 +17,7 @@ from orchestrator.core.report.pages import HTML, IDLE_S, MARKDOWN, WIDTH, page, 
 from orchestrator.core.report.run_report import End, make_report, read_report
 from orchestrator.core.runs.result import Result
 from orchestrator.core.runs.timeline import Event, in_time, marker_events
-from orchestrator.core.text import at_utc
+from orchestrator.core.text import format_utc
 from tests.support import builders
 from tests.unit.core.report.sample_report import BEGAN_S, PROOF, history, report_of
 
@@ -94,18 +94,18 @@ def longest_history(plan: Plan) -> Iterator[Event]:
     now_s = BEGAN_S
     for attempt in ("1-5f1c0a", "2-77ab01", "3-90cd02"):
         fails = attempt[0] != "3"
-        yield {"at_utc": at_utc(now_s), "kind": "attempt", "attempt": attempt, "laptop": builders.LAPTOP}
+        yield {"at_utc": format_utc(now_s), "kind": "attempt", "attempt": attempt, "laptop": builders.LAPTOP}
         for phase in plan.phases:
-            yield {"at_utc": at_utc(now_s), "kind": "phase", "phase": phase.name}
+            yield {"at_utc": format_utc(now_s), "kind": "phase", "phase": phase.name}
             for number, step in enumerate(phase.steps):
                 now_s += 1
                 ended = {"kind": "step-ended", "step": step.id, "attempt": attempt}
                 why = {"ok": False, "reason": f"{number}: {WHY}"} if fails and phase.name == "workers" else {"ok": True}
-                yield {"at_utc": at_utc(now_s), "kind": "step-started", "step": step.id, "attempt": attempt}
-                yield {"at_utc": at_utc(now_s + 1), **ended, **why}
+                yield {"at_utc": format_utc(now_s), "kind": "step-started", "step": step.id, "attempt": attempt}
+                yield {"at_utc": format_utc(now_s + 1), **ended, **why}
             if fails and phase.name == "workers":
                 break
-        yield {"at_utc": at_utc(now_s + 2), "kind": "attempt-ended", "exit_code": 10 * fails, "error": WHY * fails}
+        yield {"at_utc": format_utc(now_s + 2), "kind": "attempt-ended", "exit_code": 10 * fails, "error": WHY * fails}
 
 
 def test_the_longest_run_gives_small_pages() -> None:

@@ -9,17 +9,17 @@ from dataclasses import replace
 import pytest
 from rich.console import Console
 
-from orchestrator.adapters.screen.console import make_console
 from orchestrator.adapters.screen.plan_tables import print_plan
+from orchestrator.adapters.screen.reporters import make_console
 from orchestrator.core.inventory.declared import HookPlace, Restart, Volumes, VolumesHook
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.finding import Finding, Severity
 from orchestrator.core.model.plan import Judge, Plan, Reboot
 from orchestrator.core.plans.workers import Workers
 from orchestrator.core.report.plan import NO_RETURN
-from orchestrator.core.text import quoted
+from orchestrator.core.text import shell_line
 from orchestrator.distros import KUBLR
-from orchestrator.etcd.volumes import Volume
+from orchestrator.kubernetes.volumes import Volume
 from tests.support import builders
 from tests.support.screens import Printed
 
@@ -47,12 +47,12 @@ def test_verbose_shows_every_command(printed: Printed, whole_plan: Plan) -> None
     for phase in whole_plan.phases:
         probes = [phase.requires, phase.barrier, *(step.done_if for step in phase.steps)]
         for look in (look for probe in probes if probe for look in probe.looks):
-            assert quoted(whole_plan.command(look.call).words) in shown
+            assert shell_line(whole_plan.command(look.call).words) in shown
         for step in phase.steps:
             if isinstance(step.act, Script):
-                assert quoted(whole_plan.command(step.act).words) in shown
+                assert shell_line(whole_plan.command(step.act).words) in shown
             elif isinstance(step.act, Reboot):
-                assert quoted(step.act.argv) in shown
+                assert shell_line(step.act.argv) in shown
 
 
 def test_verbose_says_where_a_command_runs(printed: Printed, whole_plan: Plan) -> None:

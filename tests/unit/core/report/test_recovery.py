@@ -3,15 +3,15 @@
 from __future__ import annotations
 
 from orchestrator.adapters.screen.pieces import print_pairs
-from orchestrator.core.objects.recovery import Fate, Item, Outcome, Recovery, in_order
+from orchestrator.core.objects.recovery import Item, Outcome, Recovery, RecoveryAction, in_order
 from orchestrator.core.report.recovery import recovery_json, recovery_lines, result_lines
-from orchestrator.etcd.registry import ObjectKey
+from orchestrator.kubernetes.registry import ObjectKey
 from tests.support.screens import Printed, assert_golden
 
 PASSWORD = {"data": {"password": "hunter2"}}
 
 
-def item(resource: str, name: str, fate: Fate = Fate.CREATE, why: str = "") -> Item:
+def item(resource: str, name: str, fate: RecoveryAction = RecoveryAction.CREATE, why: str = "") -> Item:
     namespace = "" if resource in ("namespaces", "persistentvolumes") else "shop"
     return Item(ObjectKey(resource, namespace, name), fate, why, PASSWORD)
 
@@ -21,13 +21,13 @@ GONE = Recovery(
         (
             item("deployments", "web"),
             item("persistentvolumeclaims", "data"),
-            item("persistentvolumes", "pv-7", Fate.RECONNECT, "to shop/data"),
+            item("persistentvolumes", "pv-7", RecoveryAction.RECONNECT, "to shop/data"),
             item("secrets", "login"),
             item("namespaces", "shop"),
             item("configmaps", "prices"),
             item("configmaps", "flags"),
-            item("pods", "web-6f5-x7k2p", Fate.MADE_AGAIN),
-            item("jobs", "import", Fate.ENDED),
+            item("pods", "web-6f5-x7k2p", RecoveryAction.MADE_AGAIN),
+            item("jobs", "import", RecoveryAction.ENDED),
         )
     ),
     {},
@@ -35,8 +35,10 @@ GONE = Recovery(
 LATE = Recovery(
     (
         item("ingress", "web"),
-        item("configmaps", "flags", Fate.DIFFERS, "data.tea; written at 2026-11-22T09:00:00Z by kubectl-edit"),
-        item("secrets", "login", Fate.UNREADABLE, "the object is encrypted at rest: aescbc key1"),
+        item(
+            "configmaps", "flags", RecoveryAction.DIFFERS, "data.tea; written at 2026-11-22T09:00:00Z by kubectl-edit"
+        ),
+        item("secrets", "login", RecoveryAction.UNREADABLE, "the object is encrypted at rest: aescbc key1"),
     ),
     {ObjectKey("ingress", "shop", "web"): "exceeded\x1b[31m quota"},
 )

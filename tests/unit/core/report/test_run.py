@@ -8,12 +8,12 @@ from collections.abc import Mapping
 import pytest
 
 from orchestrator.adapters.screen.run_tables import print_result, print_status
-from orchestrator.core.hosts.view import Claim
+from orchestrator.core.hosts.host_facts import Claim
 from orchestrator.core.inventory.declared import Restart
-from orchestrator.core.model.outcome import ActState
+from orchestrator.core.model.outcome import ActionState
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.report.json_output import plan_json, result_json, status_json
-from orchestrator.core.report.status import holder_lines
+from orchestrator.core.report.outlook import holder_lines
 from orchestrator.core.runs.result import Result
 from orchestrator.core.runs.status import State
 from orchestrator.core.runs.timeline import Outage
@@ -119,8 +119,8 @@ def test_status_of_a_holder_that_ended(printed: Printed) -> None:
 
 def test_newest_attempt_decides() -> None:
     hosts = in_stop()
-    hosts.mark("master-3", "stop.unit.kublr", ActState.ENDED, 0, attempt=2)
-    hosts.mark("master-2", "stop.unit.kublr", ActState.ENDED, 7, attempt=2)
+    hosts.mark("master-3", "stop.unit.kublr", ActionState.ENDED, 0, attempt=2)
+    hosts.mark("master-2", "stop.unit.kublr", ActionState.ENDED, 7, attempt=2)
     stop = hosts.stands()["stop"]
     assert stop == {
         State.DONE: ("master-1",),

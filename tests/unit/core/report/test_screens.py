@@ -16,7 +16,7 @@ from orchestrator.adapters.screen.plan_tables import print_plan
 from orchestrator.adapters.screen.run_tables import print_result, print_status
 from orchestrator.core.runs.timeline import Outage
 from tests.support import builders
-from tests.support.screens import StillClock, assert_golden, text_of
+from tests.support.screens import ManualClock, assert_golden, text_of
 from tests.unit.core.report import sample_findings, sample_run
 
 PLAN = builders.plan(views=builders.masters(3, resolving=False, quorum=True), overrides=frozenset(("quorum-healthy",)))
@@ -49,7 +49,7 @@ def show_result(console: Console) -> None:
 
 
 def show_live(console: Console) -> None:
-    clock = StillClock()
+    clock = ManualClock()
     with LiveReporter(Console(file=io.StringIO(), width=console.width), clock) as reporter:
         reporter.phase("keep", "move the old data aside", PLAN.masters)
         for host in PLAN.masters:

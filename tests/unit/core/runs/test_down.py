@@ -3,7 +3,7 @@
 import pytest
 
 from orchestrator.core.hosts.etcd_tools import Tool, ToolPlace
-from orchestrator.core.model.outcome import ActRecord, ActState
+from orchestrator.core.model.outcome import ActionRecord, ActionState
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.plans.master import masters_of
 from orchestrator.core.plans.restore import Restore, strategy_of
@@ -30,7 +30,7 @@ def done_until(made, last):
     records = {}
     for host in made.masters:
         names = [step.name for phase in made.phases for step in phase.steps if step.host == host]
-        records[host] = [ActRecord(name, 1, ActState.ENDED, 0) for name in names[: names.index(last) + 1]]
+        records[host] = [ActionRecord(name, 1, ActionState.ENDED, 0) for name in names[: names.index(last) + 1]]
     return records
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from orchestrator.core.model.outcome import ActRecord, ActState
+from orchestrator.core.model.outcome import ActionRecord, ActionState
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.report.outlook import outlook
 from orchestrator.core.runs.late import late_masters, marker_of, may_go_on, missed_phases, next_phase, without_late
@@ -16,11 +16,11 @@ NAMES = [phase.name for phase in PLAN.phases]
 START = NAMES.index(PhaseName.START)
 
 
-def ended(step: str) -> ActRecord:
-    return ActRecord(step, 1, ActState.ENDED, 0)
+def ended(step: str) -> ActionRecord:
+    return ActionRecord(step, 1, ActionState.ENDED, 0)
 
 
-def records(*told: str, before: int = START) -> dict[str, list[ActRecord]]:
+def records(*told: str, before: int = START) -> dict[str, list[ActionRecord]]:
     """Master-3 has done everything before that phase, the others everything. Those in ``told`` name it as late."""
     found = {
         host: [ended(step.name) for phase in PLAN.phases for step in phase.steps if step.host == host]

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from orchestrator.core.model.outcome import ActRecord, ActState
+from orchestrator.core.model.outcome import ActionRecord, ActionState
 from orchestrator.core.plans.undo.rollback import check_rollback
 from orchestrator.core.report.runs import left_lines, outcome, run_rows, runs_json
 from orchestrator.core.runs.markers import parse_acts
@@ -15,7 +15,7 @@ from orchestrator.core.runs.timeline import moment
 from tests.support import builders
 
 PLAN = builders.plan(views=builders.masters(quorum=True))
-DONE = tuple(ActRecord(step, 1, ActState.ENDED, 0) for step in ("claim.take", "start.lift", "release.claim"))
+DONE = tuple(ActionRecord(step, 1, ActionState.ENDED, 0) for step in ("claim.take", "start.lift", "release.claim"))
 RELEASED = dict.fromkeys(PLAN.masters, DONE)
 
 
@@ -71,7 +71,7 @@ def test_finish_sweeps_earlier_undos_but_no_restore_that_could_be_rolled_back() 
 
 
 def test_a_run_that_did_not_get_through_says_where_it_stopped() -> None:
-    begun = {"master-1": (ActRecord("stop.hold", 1, ActState.ENDED, 0),), "master-2": ()}
+    begun = {"master-1": (ActionRecord("stop.hold", 1, ActionState.ENDED, 0),), "master-2": ()}
     (found,) = past_runs((seen("r1", begun),))
     assert (outcome(found), found.can) == ("stopped in stop", ())
 

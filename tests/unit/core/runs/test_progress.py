@@ -5,13 +5,14 @@ from __future__ import annotations
 import pytest
 
 from orchestrator.core.model.call import Exec
-from orchestrator.core.model.outcome import ActRecord, ActState, Answer, Ended, Outcome, Verdict
-from orchestrator.core.model.plan import Look, Order, Phase, Probe, Push, Step
+from orchestrator.core.model.outcome import ActionOutcome, ActionRecord, ActionResult, ActionState, Answer, ProbeVerdict
+from orchestrator.core.model.plan import Order, Phase, Probe, Push, Query, Step
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.report.outlook import outlook
 from orchestrator.core.runs.phases import PHASES, open_phase, point_of_no_return
 from orchestrator.core.runs.progress import (
     Before,
+    barrier_error,
     batches,
     by_host,
     failure_of,
@@ -19,14 +20,20 @@ from orchestrator.core.runs.progress import (
     look_after,
     refusal,
     rounds,
-    shut,
     travel_together,
 )
 from orchestrator.core.runs.result import StepEnd
 from orchestrator.core.runs.status import forgotten, phase_states
 from orchestrator.core.text import one_per_line
 from orchestrator.core.timeouts import STAGGER_S
-from orchestrator.errors import HaltedError, LockedError, OrchestratorError, UnprovenError, UnreachableError, ours
+from orchestrator.errors import (
+    HaltedError,
+    LockedError,
+    OrchestratorError,
+    UnprovenError,
+    UnreachableError,
+    suggest_command,
+)
 from tests.support.builders import inventory, masters, plan
 
 
@@ -35,11 +42,11 @@ def step(name: str = "keep.copy", host: str = "master-1", *, rerunnable: bool = 
     return Step(id=f"{name}/{host}", host=host, title="do it", act=act, rerunnable=rerunnable)
 
 
-def record(attempt: int, state: ActState, exit_code: int | None = None, name: str = "keep.copy") -> ActRecord:
-    return ActRecord(name, attempt, state, exit_code)
+def record(attempt: int, state: ActionState, exit_code: int | None = None, name: str = "keep.copy") -> ActionRecord:
+    return ActionRecord(name, attempt, state, exit_code)
 
 
-ENDED, WAITING, RUNNING, DIED = ActState.ENDED, ActState.WAITING, ActState.RUNNING, ActState.DIED
+ENDED, WAITING, RUNNING, DIED = ActionState.ENDED, ActionState.WAITING, ActionState.RUNNING, ActionState.DIED
 
 
 @pytest.mark.parametrize(
@@ -58,7 +65,7 @@ ENDED, WAITING, RUNNING, DIED = ActState.ENDED, ActState.WAITING, ActState.RUNNI
         ((record(1, ENDED, 0, name="keep.other"),), Before.NEVER),
     ],
 )
-def test_the_newest_attempt_decides(records: tuple[ActRecord, ...], before: Before) -> None:
+def test_the_newest_attempt_decides(records: tuple[ActionRecord, ...], before: Before) -> None:
     assert judge_past(step(), records) is before
 
 
@@ -76,7 +83,7 @@ def test_steps_of_each_host_keep_their_order() -> None:
     assert [[it.id for it in steps] for steps in by_host(steps)] == [["a.x/m1", "a.y/m1"], ["a.x/m2"]]
 
 
-LOOK = Look(host="master-1", call=Exec(argv=("true",)))
+LOOK = Query(host="master-1", call=Exec(argv=("true",)))
 
 
 @pytest.mark.parametrize(
@@ -107,7 +114,7 @@ def test_a_resumed_run_looks_before_each_step_that_has_a_look() -> None:
 
 
 def test_the_next_look_at_a_host_travels_with_its_step() -> None:
-    looks = {host: Look(host=host, call=Exec(argv=("test", "-e", "/x"))) for host in ("master-1", "master-2")}
+    looks = {host: Query(host=host, call=Exec(argv=("test", "-e", "/x"))) for host in ("master-1", "master-2")}
     barrier, last = Probe(looks=tuple(looks.values())), step("down.b")
     phase = Phase(name=PhaseName.DOWN, title="", steps=(step("down.a"), last, step(host="master-2")), barrier=barrier)
     assert look_after(last, phase) == looks["master-1"]
@@ -138,12 +145,14 @@ def test_batches(size: int, sizes: list[int]) -> None:
     assert list(batches([], size)) == []
 
 
-FAILED = StepEnd.failed(step(), Outcome(Ended.FAILED, 3, "the copy differs\n"))
-LOST = StepEnd.failed(step(host="master-2"), Outcome(Ended.LOST, detail="unreachable"))
-TAKEN = StepEnd.failed(step(), Outcome(Ended.FAILED, 11, "held by run r0"))
-UNFIT = StepEnd.refused(step(), Verdict(Answer.NO, {"master-1": "restore.db is not there"}))
-LATE = StepEnd.refused(step(), Verdict(Answer.NO, {"master-1": "no answer yet"}), Outcome(Ended.DONE, 0))
-WRONG = StepEnd.refused(step(), Verdict(Answer.WRONG, {"master-1": "another hash"}))
+FAILED = StepEnd.failed(step(), ActionOutcome(ActionResult.FAILED, 3, "the copy differs\n"))
+LOST = StepEnd.failed(step(host="master-2"), ActionOutcome(ActionResult.LOST, detail="unreachable"))
+TAKEN = StepEnd.failed(step(), ActionOutcome(ActionResult.FAILED, 11, "held by run r0"))
+UNFIT = StepEnd.refused(step(), ProbeVerdict(Answer.NO, {"master-1": "restore.db is not there"}))
+LATE = StepEnd.refused(
+    step(), ProbeVerdict(Answer.NO, {"master-1": "no answer yet"}), ActionOutcome(ActionResult.DONE, 0)
+)
+WRONG = StepEnd.refused(step(), ProbeVerdict(Answer.WRONG, {"master-1": "another hash"}))
 
 
 @pytest.mark.parametrize(
@@ -171,7 +180,7 @@ def test_what_failures_amount_to(
     assert (type(found), found.exit_code) == (error, code)
     assert found.message.startswith(one_per_line(phase, [f"{end.step.id}: {end.reason}" for end in failures]))
     assert ("`status` shows the other ways" in found.message) is (code == 20)
-    assert found.next_step == (ours("status") if code == 11 else ours("resume", "r1"))
+    assert found.next_step == (suggest_command("status") if code == 11 else suggest_command("resume", "r1"))
 
 
 @pytest.mark.parametrize(
@@ -184,8 +193,8 @@ def test_what_failures_amount_to(
     ],
 )
 def test_what_a_shut_barrier_amounts_to(phase: PhaseName, answer: Answer, code: int) -> None:
-    found = shut(phase, Verdict(answer, {"master-2": "no quorum"}), "r1")
-    assert (found.exit_code, found.next_step) == (code, ours("resume", "r1"))
+    found = barrier_error(phase, ProbeVerdict(answer, {"master-2": "no quorum"}), "r1")
+    assert (found.exit_code, found.next_step) == (code, suggest_command("resume", "r1"))
     assert found.message.startswith(f"{phase}: master-2: no quorum")
     assert ("`status` shows the other ways" in found.message) is (code == 20)
 
@@ -223,23 +232,27 @@ def test_the_first_start_is_the_point_of_no_return() -> None:
 
 
 def test_a_run_that_came_to_its_end_needs_nothing() -> None:
-    done: dict[str, list[ActRecord]] = {}
+    done: dict[str, list[ActionRecord]] = {}
     for phase in PLAN.phases:
         for it in phase.steps:
             done.setdefault(it.host, []).append(record(1, ENDED, 0, name=it.name))
     assert not outlook(PLAN, done, {}).is_open
     done["master-2"] = done["master-2"][:-1]
-    assert outlook(PLAN, done, {}).ways[0].command == ours("resume", PLAN.run)
+    assert outlook(PLAN, done, {}).ways[0].command == suggest_command("resume", PLAN.run)
     assert phase_states(PLAN, done)[-1].reasons == {"master-2": "next is release.claim"}
 
 
 def test_a_run_that_was_taken_back_is_not_gone_on_with() -> None:
     found = outlook(PLAN, {}, {}, "r2")
-    assert (found.is_open, found.sentence, found.ways[0].command) == (False, "UNDONE by run r2", ours("status", "r2"))
+    assert (found.is_open, found.sentence, found.ways[0].command) == (
+        False,
+        "UNDONE by run r2",
+        suggest_command("status", "r2"),
+    )
 
 
-def _done_before(phase: PhaseName) -> dict[str, list[ActRecord]]:
-    done: dict[str, list[ActRecord]] = {}
+def _done_before(phase: PhaseName) -> dict[str, list[ActionRecord]]:
+    done: dict[str, list[ActionRecord]] = {}
     for it in PLAN.phases[: ORDER.index(phase)]:
         for step_ in it.steps:
             done.setdefault(step_.host, []).append(record(1, ENDED, 0, name=step_.name))

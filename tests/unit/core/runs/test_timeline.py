@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from orchestrator.core.model.outcome import ActRecord, ActState
+from orchestrator.core.model.outcome import ActionRecord, ActionState
 from orchestrator.core.runs.timeline import Event, Outage, all_attempts, in_time, marker_events, outage, spans
 from tests.support import builders
 
@@ -65,7 +65,10 @@ def test_each_attempt_at_a_step_has_its_span() -> None:
 
 
 def test_hosts_tell_the_same_without_the_journal() -> None:
-    records = (ActRecord("stop.unit.kublr", 1, ActState.ENDED, 0), ActRecord("workers.restart", 1, ActState.RUNNING))
+    records = (
+        ActionRecord("stop.unit.kublr", 1, ActionState.ENDED, 0),
+        ActionRecord("workers.restart", 1, ActionState.RUNNING),
+    )
     times = (
         "1795316410 stop.unit.kublr/1-a/started\n1795316412 stop.unit.kublr/1-a/exit\n"
         "1795316520 workers.restart/1-a/started\n$(reboot) x/1/started\n99999999999999 a/1/exit\n"

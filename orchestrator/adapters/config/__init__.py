@@ -1,0 +1,1 @@
+"""Read the operator's inventory and fleet files."""

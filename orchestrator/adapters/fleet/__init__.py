@@ -1,0 +1,1 @@
+"""Executors for fleet tasks."""

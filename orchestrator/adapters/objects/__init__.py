@@ -1,0 +1,1 @@
+"""Access to Kubernetes objects: kubectl, decryption and the schema table."""

@@ -1,0 +1,122 @@
+"""Decrypt objects that an API server has encrypted at rest. Keys and plaintext stay in memory.
+
+Source: k8s.io/apiserver, pkg/storage/value/encrypt/{aes,secretbox}, pkg/server/options/encryptionconfig/config.go.
+"""
+
+from __future__ import annotations
+
+from base64 import b64decode
+from collections.abc import Callable
+from dataclasses import dataclass, field
+
+import yaml
+
+from orchestrator.errors import UsageError
+from orchestrator.kubernetes.fields import CBOR, ENCRYPTED, PREFIX, ObjectError, encryption_of
+
+UNREADABLE = "the object is encrypted at rest"
+_BLOCK_BYTES, _GCM_NONCE_BYTES = 16, 12
+
+
+@dataclass(frozen=True, slots=True)
+class Key:
+    """One key of an encryption configuration."""
+
+    provider: str
+    name: str
+    secret: bytes = field(repr=False)
+
+    @property
+    def prefix(self) -> bytes:
+        return ENCRYPTED + f"{self.provider}:v1:{self.name}:".encode()
+
+
+@dataclass(frozen=True, slots=True)
+class Keys:
+    """The keys at hand. ``source`` says where they are from, or why there are none."""
+
+    keys: tuple[Key, ...] = ()
+    source: str = "pass the masters' configuration with --encryption-config"
+
+    def decrypt(self, value: bytes, etcd_key: bytes) -> bytes:
+        """Return the plaintext of a stored value, which need not be encrypted. Raises ObjectError."""
+        encryption = encryption_of(value)
+        if not encryption:
+            return value
+        provider, name = encryption
+        if provider == "kms":
+            raise ObjectError(
+                f"{UNREADABLE} by the KMS provider {name}, which keeps its key: restore the snapshot into a spare "
+                "cluster whose API server reaches that provider, and read the object there"
+            )
+        candidates = [it for it in self.keys if value.startswith(it.prefix)]
+        for key in candidates:  # a name may be used again for another resource, or on another master
+            plain = _DECRYPT[key.provider](key.secret, value[len(key.prefix) :], etcd_key)
+            if _is_object(plain):
+                return plain
+        why = self.source
+        if self.keys:
+            why = f"{self.source} has {'another key of that name' if candidates else 'no such key'}"
+            why += "; pass the configuration of the snapshot's time with --encryption-config"
+        raise ObjectError(f"{UNREADABLE} with {provider} {name}: {why}")
+
+
+NO_KEYS = Keys()
+
+
+def parse_keys(text: bytes, source: str) -> Keys:
+    """Read an EncryptionConfiguration. Raises UsageError, which never quotes the file."""
+    try:
+        keys = tuple(
+            Key(name, str(key["name"]), b64decode(str(key["secret"])))
+            for rule in yaml.safe_load(text)["resources"]
+            for provider in rule["providers"]
+            for name in _DECRYPT
+            for key in (provider.get(name) or {}).get("keys") or ()
+        )
+    except (yaml.YAMLError, AttributeError, LookupError, RecursionError, TypeError, ValueError):
+        raise UsageError(
+            f"{source} is not an EncryptionConfiguration: name the API server's --encryption-provider-config"
+        ) from None
+    return Keys(keys, source if keys else f"{source} has no aescbc, aesgcm or secretbox key")
+
+
+def _is_object(plain: bytes) -> bool:
+    """CBC has no authentication, so the wrong key can give random bytes with a valid padding."""
+    return plain.startswith((PREFIX, CBOR, b'{"'))
+
+
+def _cbc(secret: bytes, data: bytes, _etcd_key: bytes) -> bytes:
+    from cryptography.hazmat.primitives.ciphers import Cipher, algorithms, modes
+    from cryptography.hazmat.primitives.padding import PKCS7
+
+    try:
+        cipher = Cipher(algorithms.AES(secret), modes.CBC(data[:_BLOCK_BYTES])).decryptor()
+        padding = PKCS7(_BLOCK_BYTES * 8).unpadder()
+        return padding.update(cipher.update(data[_BLOCK_BYTES:]) + cipher.finalize()) + padding.finalize()
+    except ValueError:
+        return b""
+
+
+def _gcm(secret: bytes, data: bytes, etcd_key: bytes) -> bytes:
+    from cryptography.exceptions import InvalidTag
+    from cryptography.hazmat.primitives.ciphers.aead import AESGCM
+
+    try:
+        return AESGCM(secret).decrypt(data[:_GCM_NONCE_BYTES], data[_GCM_NONCE_BYTES:], etcd_key)
+    except (InvalidTag, ValueError):
+        return b""
+
+
+def _secretbox(secret: bytes, data: bytes, _etcd_key: bytes) -> bytes:
+    from nacl.exceptions import CryptoError
+    from nacl.secret import SecretBox
+
+    try:
+        return SecretBox(secret).decrypt(data)
+    except CryptoError:
+        return b""
+
+
+_DECRYPT: dict[str, Callable[[bytes, bytes, bytes], bytes]] = {"aescbc": _cbc, "aesgcm": _gcm, "secretbox": _secretbox}
+"""Each returns nothing if the key is wrong. Their libraries are loaded only when an object needs them."""

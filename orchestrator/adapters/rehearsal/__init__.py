@@ -1,0 +1,1 @@
+"""Run a temporary etcd and API server on the laptop."""

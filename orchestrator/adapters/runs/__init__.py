@@ -1,0 +1,1 @@
+"""A run's journal, hooks and notifications on the laptop."""

@@ -1,0 +1,1 @@
+"""Take, salvage and schedule backups."""

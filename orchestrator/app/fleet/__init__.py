@@ -1,0 +1,1 @@
+"""Run one action on many clusters."""

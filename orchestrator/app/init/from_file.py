@@ -1,0 +1,52 @@
+"""`init --from`: an inventory from the file of another tool."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import replace
+from pathlib import Path
+from typing import Any, cast
+
+from orchestrator.adapters.config.drafts import read_ansible, with_full_paths
+from orchestrator.adapters.config.inventory_file import recognise
+from orchestrator.adapters.objects.kubectl import Kubectl
+from orchestrator.core.hosts.api_calls import ApiRequest
+from orchestrator.core.inventory.described import draft_of_nodes, draft_of_terraform
+from orchestrator.core.inventory.document import faults_error
+from orchestrator.core.inventory.draft import Draft
+from orchestrator.core.inventory.kinds import Kind
+from orchestrator.distros.installers import USUAL, guess_from_labels
+from orchestrator.errors import UnreachableError, UsageError, suggest_external
+
+
+async def read_described(path: Path, name: str) -> tuple[Draft, tuple[str, ...]]:
+    """Return a draft of our inventory, and what the file does not say. A kubeconfig's API server is asked for its
+    Nodes. Raises UsageError, UnreachableError."""
+    text, document, kind = recognise(path)
+    match kind:
+        case Kind.ANSIBLE:
+            return read_ansible(path, text, name, ask_ansible=True)
+        case Kind.KUBECONFIG:
+            return await _ask_api(path, name), ("how to log in: set `user` under `defaults` if ssh needs it",)
+        case Kind.TERRAFORM:
+            draft = draft_of_terraform(cast(Mapping[str, Any], document.data), name, USUAL)
+            return with_full_paths(draft, path.parent), ()
+        case _ if document.data is None and document.faults:
+            raise faults_error(str(path), document.faults)
+        case _:
+            known = "an Ansible inventory, a kubeconfig, or the JSON of `ansible-inventory` or `terraform output`"
+            raise UsageError(f"{path} names no hosts (expected {known})", suggest_external("ls", "-l", str(path)))
+
+
+async def _ask_api(kubeconfig: Path, name: str) -> Draft:
+    with Kubectl(kubeconfig) as api:
+        (answer,) = await api.send_requests([ApiRequest("GET", "/api/v1/nodes")])
+        if not answer.is_good:
+            raise UnreachableError(
+                f"the API server {api.server} does not list its Nodes: {answer.status or 'no answer'}"
+            )
+        nodes = answer.body["items"]
+        distribution, guess = guess_from_labels(
+            label for node in nodes for label in node["metadata"].get("labels") or ()
+        )
+        return replace(draft_of_nodes(nodes, name or api.cluster, distribution), guess=guess)

@@ -1,0 +1,1 @@
+"""Read, compare and recover the Kubernetes objects of a snapshot."""

@@ -1,0 +1,1 @@
+"""Rehearse a restore in a temporary etcd."""

@@ -1,0 +1,1 @@
+"""Plan restores, joins and their undo."""

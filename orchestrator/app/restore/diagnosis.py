@@ -1,0 +1,39 @@
+"""The use case of `check`: run the preflight checks, and decide what the operator should do next."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from orchestrator.app.session import checking
+from orchestrator.app.session.cluster import Cluster
+from orchestrator.core.checks.diagnosis import Diagnosis
+
+if TYPE_CHECKING:
+    from orchestrator.app.session.local_snapshot import Located
+
+
+async def diagnose_cluster(
+    cluster: Cluster,
+    snapshot: Located | None,
+    overrides: frozenset[str],
+    take_over: str,
+    identity: Path | None,
+    *,
+    compare_data: bool,
+) -> tuple[checking.Checked, Diagnosis]:
+    """Check the cluster, and the snapshot if there is one. An unreachable master is a finding, not an error."""
+    facts, metadata, nodes, plan_options = None, b"", None, []
+    if snapshot:  # without a snapshot, `check` starts faster by not importing the planner
+        from orchestrator.app.restore.cost import read_snapshot
+        from orchestrator.app.restore.planning import check_options
+
+        contents = read_snapshot(cluster, snapshot.path, overrides)
+        facts, metadata, nodes = contents.facts, snapshot.facts, contents.nodes
+        plan_options = check_options(cluster.inventory, snapshot.address, sorted(overrides), take_over)
+        plan_options += ["--identity", str(identity)] if identity else []
+    method = checking.method_of(checking.known_strategy(cluster, ""), None, take_over)
+    checked = await checking.check(
+        cluster, facts, overrides, method, kept_facts=metadata, nodes=nodes, all_must_answer=False
+    )
+    return await checking.diagnosed(cluster, checked, plan_options, compare_data=compare_data)

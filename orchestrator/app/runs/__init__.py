@@ -1,0 +1,1 @@
+"""Execute, resume and report runs."""

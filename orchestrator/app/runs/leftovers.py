@@ -1,0 +1,45 @@
+"""Reads what runs have left on the masters: old data, snapshots, tools. Changes nothing."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Mapping
+
+from orchestrator.app.session.cluster import Cluster
+from orchestrator.core.hosts.fact_blocks import parse_facts
+from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.model.call import Script
+from orchestrator.core.plans.master import Master, masters_of
+from orchestrator.core.plans.undo.target import Left
+from orchestrator.core.text import to_int
+from orchestrator.errors import UnreachableError, suggest_command
+
+FACTS = {"observe/leftovers.sh": "kept made missing released"}
+
+
+async def find_leftovers(cluster: Cluster, run: str, views: Mapping[str, HostFacts]) -> dict[str, Left]:
+    """Return what the run has left on each master. Raises UnreachableError."""
+    masters = masters_of(cluster.inventory, views, run)
+    found = await asyncio.gather(*(_left_on(cluster, master) for master in masters))
+    return {master.name: left for master, left in zip(masters, found, strict=True)}
+
+
+async def _left_on(cluster: Cluster, master: Master) -> Left:
+    wal = (master.kept_wal, master.staged_wal) if master.kept_wal else ()
+    others = (master.tool, f"{master.folder}/etcd", master.staged, *wal)
+    places = {"data": master.etcd.data, "member": master.etcd.member_path, "kept": master.kept}
+    values = {"state": master.state, "run": master.run, **places, "others": others}
+    output = await cluster.query(master.name, Script(file="observe/leftovers.sh", values=values))
+    if output.exit_code != 0:
+        said = output.detail or output.stderr.decode("utf-8", "replace").strip()
+        raise UnreachableError(
+            f"{master.name}: cannot check what run {master.run} left: {said}", suggest_command("check")
+        )
+    facts = parse_facts(output.text)
+    lines = (line.partition("\t") for line in facts.get("made", "").splitlines())
+    return Left(
+        kept=facts.get("kept", "").strip(),
+        paths=tuple((path, to_int(kib) * 1024) for kib, _, path in lines),
+        released="released" in facts,
+        is_missing="missing" in facts,
+    )

@@ -1,0 +1,64 @@
+"""Finds out what runs of this program have left down, so that no command ends without saying it."""
+
+from __future__ import annotations
+
+import asyncio
+from contextlib import suppress
+
+from orchestrator.app.runs.history import RunState, ask_hosts, state_of
+from orchestrator.app.session.cluster import Cluster
+from orchestrator.core.model.plan import Plan
+from orchestrator.core.runs.down import Component, Down, still_down
+from orchestrator.core.runs.markers import parse_hold, parse_run
+from orchestrator.core.runs.status import is_released
+from orchestrator.core.timeouts import DOWN_LOOK_S
+from orchestrator.errors import InterruptedRunError, NotConfirmedError, OrchestratorError
+
+FACTS = {"lib/run_facts.sh": "hold", "observe/run.sh": "run"}
+
+_CHAIN_MAX = 10
+"""How many runs are followed, each undone or taken over by the next. A host's plan could name a cycle."""
+
+
+async def add_what_is_down(cluster: Cluster, error: OrchestratorError) -> None:
+    """Add what is down to an error that does not say it yet. After Ctrl-C, nothing waits for hosts."""
+    if cluster.was_free and isinstance(error, NotConfirmedError):  # nothing has run since that probe
+        error.down = {}
+    if error.down is None and not isinstance(error, InterruptedRunError):
+        with suppress(OrchestratorError, TimeoutError):
+            async with asyncio.timeout(DOWN_LOOK_S):
+                error.down = await down_in_cluster(cluster)
+
+
+async def down_in_cluster(cluster: Cluster) -> Down:
+    """Find what is down because of any run that claims or holds a host. Raises OrchestratorError."""
+    facts = await ask_hosts(cluster, "", cluster.inventory.stopped)
+    holds = {host: parse_hold(fact["hold"]) for host, fact in facts.items() if "hold" in fact}
+    runs = {parse_run(fact.get("run", "")) for fact in facts.values()} | set(holds.values())
+    down: dict[str, tuple[Component, ...]] = {}
+    for run in sorted(filter(None, runs)):  # the newest last
+        down |= await _down_after(cluster, run, _CHAIN_MAX)
+    return dict.fromkeys(holds, (Component.UNKNOWN,)) | down
+
+
+async def down_in_run(cluster: Cluster, state: RunState, plan: Plan, depth: int = _CHAIN_MAX) -> Down:
+    """Find what one run, and the runs that it has undone or taken over, have left down."""
+    if plan.kind != "unlock" and is_released(plan, state.records):
+        return {}
+    return still_down(plan, state.records, await down_before(cluster, plan, depth))
+
+
+async def down_before(cluster: Cluster, plan: Plan, depth: int = _CHAIN_MAX) -> Down:
+    """Find what was down when the run began, because of the run that it undoes or takes over."""
+    if not plan.undoes or plan.kind == "finish" or not depth:
+        return {}
+    return await _down_after(cluster, plan.undoes, depth - 1)
+
+
+async def _down_after(cluster: Cluster, run: str, depth: int) -> Down:
+    state = state_of(run, await ask_hosts(cluster, run, cluster.inventory.stopped), cluster)
+    try:
+        plan = await state.plan(cluster)
+    except OrchestratorError:  # without its plan, only the holds show what it did
+        return {host: (Component.UNKNOWN,) for host, holder in state.holds.items() if holder == run}
+    return await down_in_run(cluster, state, plan, depth)

@@ -1,0 +1,1 @@
+"""Shared setup for commands that connect to hosts: connections, preflight checks and prompts."""

@@ -1,0 +1,66 @@
+"""Examine a cluster that has a quorum more closely, for `check`. Changes nothing."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Mapping
+from typing import TYPE_CHECKING
+
+from orchestrator.core.checks.health import common_revision, compare_hashes, serving, why_not_compared, with_alarm
+from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.hosts.http import parse_http
+from orchestrator.core.hosts.queries import Names, peer_values
+from orchestrator.core.model.call import Script
+from orchestrator.core.model.finding import Finding, Severity, unchecked
+from orchestrator.core.text import printable
+from orchestrator.core.timeouts import HOLDS_S
+from orchestrator.etcd.members import AnswerError, HashKv, parse_hash_kv
+from orchestrator.kubernetes.registry import read_key
+
+if TYPE_CHECKING:
+    from orchestrator.app.session.cluster import Cluster
+
+
+async def examine(cluster: Cluster, views: Mapping[str, HostFacts], *, compare_data: bool) -> tuple[Finding, ...]:
+    """Compare the members' data, and count the objects of a database that is full."""
+    members = serving({host.name: views[host.name] for host in cluster.inventory.masters if host.name in views})
+    full = with_alarm(members, "NOSPACE")
+    findings = (await _most_objects(cluster, full),) if full else ()
+    if len(members) < 2:
+        return findings
+    if skipped := why_not_compared(members, is_asked_for=compare_data):
+        return (*findings, skipped)
+    revision = common_revision(members)
+    cluster.reporter.note("comparing the members' data")
+    hashes = {host: await _hash(cluster, view, revision) for host, view in members.items()}  # in turn: it blocks writes
+    return (*findings, *compare_hashes(hashes, revision))
+
+
+async def _hash(cluster: Cluster, view: HostFacts, revision: int) -> HashKv | AnswerError:
+    assert view.member.config is not None
+    values = {**peer_values(view.member.config), "revision": str(revision)}
+    output = await cluster.query(view.host, Script(file="observe/hash.sh", values={**values}, timeout_s=HOLDS_S))
+    body = parse_http(output.text).body
+    try:
+        return parse_hash_kv(body)
+    except AnswerError:
+        return AnswerError(printable(output.detail or body.strip()[:100] or "no answer"))
+
+
+async def _most_objects(cluster: Cluster, view: HostFacts) -> Finding:
+    from orchestrator.app.session.live_keys import read_live_keys  # rarely needed, and `check` must start fast
+
+    counts, names = Counter[str](), Names()
+
+    def add(key: bytes, _revision: int) -> None:
+        resource = read_key(view.api.etcd_prefix.encode() + b"/", key).resource
+        if resource not in counts:
+            names.keep(resource, 100)
+        counts[resource] += 1
+
+    try:
+        await read_live_keys(cluster, view, "counting", add)
+    except AnswerError as error:
+        return unchecked("live-alarm", "", f"what fills the database: {error}", "run `snapshot inspect` on a backup")
+    most = ", ".join(f"{number:,} {printable(resource)}" for resource, number in counts.most_common(5))
+    return Finding(name="live-alarm", severity=Severity.INFO, what=f"the most numerous objects: {most}")

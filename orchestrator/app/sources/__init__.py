@@ -1,0 +1,1 @@
+"""Locate, fetch and verify the snapshot that the operator names."""

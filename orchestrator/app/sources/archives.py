@@ -1,0 +1,67 @@
+"""Reads an archive of the masters' files: into this laptop's memory, never to its disk."""
+
+from __future__ import annotations
+
+import hashlib
+import os
+from collections.abc import Mapping
+from dataclasses import dataclass
+from pathlib import Path
+
+from orchestrator.adapters.source import BytesSource
+from orchestrator.adapters.stores import age
+from orchestrator.adapters.stores.archive import read_archive, write_files
+from orchestrator.app.session.cluster import Cluster
+from orchestrator.app.sources.locations import open_location
+from orchestrator.core.backups.host_files import BYTES_MAX, About, HostFile
+from orchestrator.core.backups.locations import IDENTITY, Local, Location, parse_location
+from orchestrator.errors import UsageError
+from orchestrator.formats import NewerFormatError
+
+
+@dataclass(frozen=True, slots=True)
+class Archive:
+    """An archive: its address, which means the same in every folder, and the files by host."""
+
+    address: str
+    about: About
+    files: Mapping[str, tuple[HostFile, ...]]
+
+
+async def open_archive(address: str, cluster: Cluster) -> Archive:
+    """Read an archive, wherever it is, and decrypt it. Raises OrchestratorError."""
+    location = parse_location(address)
+    cluster.reporter.note(f"reading {location}")
+    content, most_bytes = bytearray(), BYTES_MAX * len(cluster.inventory.hosts)
+    async with open_location(location, cluster) as stored:
+        async for chunk in stored.chunks():
+            content += chunk
+            if len(content) > most_bytes:
+                raise UsageError(f"{location} is too large for an archive of `backup --with-secrets`")
+    try:
+        about, files = read_archive(_clear(bytes(content), str(location)))
+    except NewerFormatError as error:
+        raise UsageError(f"the archive {location} is {error}") from error
+    except (ValueError, OSError) as error:
+        raise UsageError(f"{location} is not an archive of `backup --with-secrets`: {error}") from error
+    return Archive(_absolute(location), about, files)
+
+
+def _clear(content: bytes, name: str) -> bytes:
+    if not content.startswith(age.MARKS):
+        return content
+    identity = os.environ.get(IDENTITY)
+    if not identity:
+        raise UsageError(f"{name} is encrypted: name the file with your secret key, with --identity FILE")
+    return age.decrypt_bytes(content, Path(identity), name)
+
+
+def _absolute(location: Location) -> str:
+    return str(Path(location.path).absolute()) if isinstance(location, Local) else str(location)
+
+
+async def sources_of(address: str, cluster: Cluster) -> dict[str, BytesSource]:
+    """What each master gets from an archive, by its sha256. Raises OrchestratorError."""
+    archive = await open_archive(address, cluster)
+    contents = [write_files(files) for files in archive.files.values()]
+    return {hashlib.sha256(content).hexdigest(): BytesSource(content) for content in contents}

@@ -1,0 +1,57 @@
+"""Verifies a snapshot, as it is stored, against the `.sha256` file beside it."""
+
+from __future__ import annotations
+
+import hashlib
+import os
+import posixpath
+import sys
+from collections.abc import Callable
+from pathlib import Path
+
+from orchestrator.adapters.text_decoding import decode_text
+from orchestrator.core.backups.checksums import CHECKSUM_ENDING, MOST_CHECKSUM_BYTES, recorded_sums
+from orchestrator.core.text import printable
+from orchestrator.errors import RefusedError, UsageError
+from orchestrator.ports import Reporter
+
+
+def verify_checksum(address: str, content: bytes | None, sha256: Callable[[], str], reporter: Reporter) -> None:
+    """Raise RefusedError if the checksum file with this ``content`` records another sum. Warn if it records none."""
+    if content is None:
+        return
+    beside = f"{address}{CHECKSUM_ENDING}"
+    recorded = recorded_sums(decode_text(content), posixpath.basename(address))
+    if not recorded:
+        with reporter.suspended():  # also with --quiet: the operator relies on this check
+            print(f"warning: not checked: cannot read this file's sha256 in {printable(beside)}", file=sys.stderr)
+        return
+    if (actual := sha256()) not in recorded:
+        raise RefusedError(
+            f"{address} does not match its checksum file: its sha256 is {actual}, but {beside} has {min(recorded)}; "
+            "copy the snapshot again, or remove the checksum file if it is out of date"
+        )
+    reporter.note(f"the sha256 matches {beside}")
+
+
+def verify_local_checksum(path: Path, reporter: Reporter) -> None:
+    """Verify a file on this laptop, if it has a checksum file. Raises RefusedError or UsageError."""
+
+    def sha256() -> str:
+        try:
+            with path.open("rb") as file:
+                return hashlib.file_digest(file, "sha256").hexdigest()
+        except OSError as error:
+            raise UsageError(f"cannot read the snapshot {path}: {error.strerror}") from error
+
+    verify_checksum(str(path), _read(Path(f"{path}{CHECKSUM_ENDING}")), sha256, reporter)
+
+
+def _read(path: Path) -> bytes | None:
+    if not os.path.isfile(path):  # noqa: PTH113 - never raises
+        return None
+    try:
+        with path.open("rb") as file:
+            return file.read(MOST_CHECKSUM_BYTES)
+    except OSError:
+        return b""

@@ -1,0 +1,199 @@
+"""Picks the adapter for a snapshot's location, and copies the file to this laptop to be read."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import posixpath
+from collections.abc import AsyncIterator
+from dataclasses import replace
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import platformdirs
+
+from orchestrator.adapters.stores.directory import BackupFolder, LocalSnapshot
+from orchestrator.adapters.stores.first_bytes import STDIN, is_encrypted, is_plain
+from orchestrator.adapters.stores.master import MasterSnapshot
+from orchestrator.adapters.stores.packed import decrypt, unpack
+from orchestrator.adapters.stores.spool import Spool, passing_spool
+from orchestrator.app.session.local_snapshot import LAPTOP, Located, in_place
+from orchestrator.app.sources.checksums import verify_checksum, verify_local_checksum
+from orchestrator.core.backups.locations import IDENTITY, Destination, Local, Location, Objects, OnHost, Sftp
+from orchestrator.errors import OrchestratorError, UsageError, suggest_command, suggest_external
+from orchestrator.ports import BackupStore, Remote, Reporter, StoredSnapshot
+
+if TYPE_CHECKING:
+    from orchestrator.adapters.stores.objects import ObjectFiles
+    from orchestrator.adapters.stores.sftp import SftpFiles
+    from orchestrator.app.session.cluster import Cluster
+
+
+@contextlib.asynccontextmanager
+async def open_store(destination: Destination, *, private: bool = False) -> AsyncIterator[tuple[BackupStore, Spool]]:
+    """The store for backups, and the folder on this laptop in which they arrive first. Raises OrchestratorError.
+
+    ``private``: not in the store itself, for what must not lie there before it is encrypted.
+    """
+    if isinstance(destination, Local):
+        folder = BackupFolder(Path(destination.path))
+        with private_spool() if private else contextlib.nullcontext(folder.spool) as spool:
+            yield folder, spool
+    else:
+        async with open_away(destination) as files:
+            with private_spool() as spool:
+                yield files, spool
+
+
+@contextlib.asynccontextmanager
+async def open_location(location: Location, cluster: Cluster | None = None) -> AsyncIterator[StoredSnapshot]:
+    """The snapshot there. Raises OrchestratorError."""
+    if isinstance(location, Local):
+        yield LocalSnapshot(Path(location.path))
+    else:
+        async with _open_remote(location, cluster) as stored:
+            yield stored
+
+
+@contextlib.asynccontextmanager
+async def _open_remote(
+    location: OnHost | Sftp | Objects, cluster: Cluster | None
+) -> AsyncIterator[MasterSnapshot | SftpFiles | ObjectFiles]:
+    if isinstance(location, OnHost):
+        yield MasterSnapshot(master_of(location, cluster), location.path, cluster.scripts if cluster else {})
+    else:
+        async with open_away(location) as files:
+            yield files
+
+
+@contextlib.asynccontextmanager
+async def open_away(location: Sftp | Objects) -> AsyncIterator[SftpFiles | ObjectFiles]:
+    """The files of an SFTP server or of an object store, there. Raises OrchestratorError."""
+    if isinstance(location, Objects):
+        yield _objects(location)
+    else:
+        from orchestrator.adapters.stores.sftp import open_sftp
+
+        async with open_sftp(location) as files:
+            yield files
+
+
+@contextlib.asynccontextmanager
+async def located(location: Location, reporter: Reporter, cluster: Cluster | None = None) -> AsyncIterator[Located]:
+    """The snapshot of that location; one that is stored elsewhere is copied once, into a private file.
+
+    Raises OrchestratorError.
+    """
+    with private_spool_for(location) as spool:
+        yield await fetch(location, spool, reporter, cluster)
+
+
+async def fetch(location: Location, spool: Spool | None, reporter: Reporter, cluster: Cluster | None = None) -> Located:
+    """Copy a file that is stored elsewhere into the spool, and unpack it there; without a spool, read it where it is.
+
+    Raises OrchestratorError.
+    """
+    if isinstance(location, Local):
+        return await _fetch_local(location, spool, reporter)
+    assert spool is not None
+    reporter.note(f"reading {location}: copied to this laptop once, and deleted afterwards")
+    async with _open_remote(location, cluster) as stored:
+        name, size_bytes = posixpath.basename(str(location)), await stored.size_bytes()
+        if why := spool.why_no_room(size_bytes):
+            raise UsageError(f"cannot copy {location}: {why}; set TMPDIR to a folder on a larger disk")
+        moved = partial(_moved, reporter, size_bytes)
+        checksums = await stored.checksums()
+        sha256 = await spool.receive(name, stored.chunks(), moved, size_bytes)
+        facts = await stored.read_metadata()
+    verify_checksum(str(location), checksums, lambda: sha256, reporter)
+    if is_plain(str(spool.part(name))):
+        origin = location if isinstance(location, OnHost) else None
+        return Located(spool.part(name), str(location), origin, facts)
+    path = _unpacked(spool.part(name), spool, str(location), reporter)
+    spool.discard(name)
+    return Located(path, str(location), facts=facts)
+
+
+def _moved(reporter: Reporter, size_bytes: int, done_bytes: int) -> None:
+    reporter.transfer_progress(LAPTOP, done_bytes, size_bytes)
+
+
+async def _fetch_local(location: Local, spool: Spool | None, reporter: Reporter) -> Located:
+    if location.path != STDIN and os.path.isfile(location.path):  # noqa: PTH113, ASYNC240 - a pipe can be read once
+        verify_local_checksum(Path(location.path), reporter)
+    if found := in_place(location):
+        return replace(found, facts=await LocalSnapshot(found.path).read_metadata())
+    assert spool is not None
+    source = Path("/dev/stdin" if location.path == STDIN else location.path)
+    if not os.path.isfile(source):  # noqa: PTH113, ASYNC240 - a pipe can be read once
+        reporter.note(f"reading {location.path}")
+        await spool.receive("pipe", LocalSnapshot(source).chunks(), lambda _: None)
+        source = spool.part("pipe")
+        if is_plain(str(source)):
+            return Located(source, _absolute(location))
+    facts = await LocalSnapshot(Path(location.path)).read_metadata()
+    return Located(_unpacked(source, spool, location.path, reporter), _absolute(location), facts=facts)
+
+
+def _unpacked(source: Path, spool: Spool, name: str, reporter: Reporter) -> Path:
+    part = spool.part("unpacked")
+    if is_encrypted(source):
+        identity = os.environ.get(IDENTITY)
+        if not identity:
+            raise UsageError(f"{name} is encrypted: name the file with your secret key, with --identity FILE")
+        reporter.note(f"decrypting {name}")
+        decrypted = spool.part("decrypted")
+        decrypt(source, decrypted, Path(identity), name)
+        if is_plain(str(decrypted)):
+            return decrypted
+        source = decrypted
+    reporter.note(f"unpacking {name}")
+    unpack(source, part, name)
+    spool.discard("decrypted")
+    return part
+
+
+def _absolute(location: Location) -> str:
+    return str(Path(str(location)).absolute())
+
+
+def master_of(location: OnHost, cluster: Cluster | None) -> Remote:
+    """The master that has the file. Raises OrchestratorError."""
+    if cluster is None:
+        raise UsageError(f"{location} is on a host: name the inventory with -i; a file here is written ./NAME")
+    names = [host.name for host in cluster.inventory.masters]
+    if location.host not in names:
+        raise UsageError(
+            f"{location.host} is not a master of the inventory (expected one of {', '.join(names)}); "
+            "a file here is written ./NAME"
+        )
+    remote = cluster.remotes.get(location.host)
+    if remote is None:
+        cluster.refuse_silent_masters()
+        raise OrchestratorError(f"{location.host} does not answer", suggest_command("check"))
+    return remote
+
+
+def private_spool_for(location: Location) -> contextlib.AbstractContextManager[Spool | None]:
+    """None for a snapshot that can be read where it is. Raises UsageError for a file that is no snapshot."""
+    return contextlib.nullcontext() if in_place(location) else private_spool()
+
+
+def private_spool() -> contextlib.AbstractContextManager[Spool]:
+    """On a disk, unlike /tmp on many a machine; elsewhere where TMPDIR says so."""
+    temporary = os.environ.get("TMPDIR")
+    below = Path(temporary) / "orchestrator" if temporary else platformdirs.user_cache_path("orchestrator")
+    return passing_spool(below)
+
+
+def _objects(location: Objects) -> ObjectFiles:
+    try:
+        from orchestrator.adapters.stores.objects import ObjectFiles
+    except ModuleNotFoundError as error:
+        raise UsageError(
+            f"{location.scheme}:// needs a library that is not installed: {error.name}; "
+            "without pipx: pip install obstore",
+            suggest_external("pipx", "inject", "etcd-orchestrator", "obstore"),
+        ) from error
+    return ObjectFiles(location)

@@ -1,0 +1,1 @@
+"""Backup names, metadata, locations and schedules."""

@@ -1,0 +1,184 @@
+"""Parse the facts that every distribution shares: machine, disks, units, data volume and run markers."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Mapping
+from dataclasses import replace
+
+from orchestrator.core.hosts.etcd_tools import parse_tools
+from orchestrator.core.hosts.host_facts import (
+    Claim,
+    Disk,
+    HostFacts,
+    MachineFacts,
+    MemberFacts,
+    RunMarkers,
+    VolumeFacts,
+)
+from orchestrator.core.hosts.kubelet import parse_kubelet
+from orchestrator.core.hosts.needs import read_needs
+from orchestrator.core.hosts.network import parse_names, parse_own_addresses, parse_routed_addresses
+from orchestrator.core.hosts.open_parts import parse_open_parts
+from orchestrator.core.hosts.parse_member import parse_live, parse_trust
+from orchestrator.core.inventory.inventory import Host, Role
+from orchestrator.core.inventory.values import is_host_path
+from orchestrator.core.runs.markers import parse_attempts, parse_bumps, parse_hold, parse_run
+from orchestrator.core.text import printable, to_int
+from orchestrator.formats import NEWER, NewerFormatError, check_format
+
+FACTS = {
+    "lib/host_facts.sh": "bumped_to fib_trie hostname hosts if_inet6 kill_user_processes listens missing_tools names"
+    " open_to_state routes selinux_enforces state_disk state_options systemd units units_sha256",
+    "lib/kubelet_facts.sh": "image_disk image_gc_percent",
+    "lib/node_facts.sh": "hung_runtimes kubelet_health runtime_units",
+    "lib/pod_facts.sh": "live_restore",
+    "lib/run_facts.sh": "attempts claim hold silent_s",
+    "observe/volume.sh": "data_disk data_entries data_inodes data_kib data_stat data_written database_bytes"
+    " database_unused etcd_version etcdctl member_links members_on_disk missing_certificates mounts_within owner"
+    " parent_device real_paths refusal sudo_logs tools versions wal_disk",
+}
+_UNIT = re.compile(r"[\w:.\\@-]+", re.ASCII)
+"""Units are named in commands for the operator."""
+_OWNER = re.compile(r"([0-9]{1,10}:[0-9]{1,10} [0-7]{1,4})(?: (\w{1,99}:[!-~]{1,400})| .*)?", re.ASCII)
+"""`UID:GID MODE LABEL` of a member's data. It reaches other hosts: a master without data takes it from its peers."""
+_RUNTIMES = ("docker", "containerd", "crio")
+_SECONDS = re.compile(r"-?[0-9]{1,12}")
+
+
+def read_basics(host: Host, facts: Mapping[str, str], clock_offset_s: float) -> HostFacts:
+    """Parse the output of `templates/host/lib/host_facts.sh`, for a host of any role."""
+    machine = MachineFacts(
+        hostname=facts.get("hostname", "").strip(),
+        clock_offset_s=clock_offset_s,
+        missing_tools=frozenset(facts.get("missing_tools", "").split()),
+        systemd="systemd" in facts and facts["systemd"].strip() == "yes",
+        kills_user_processes="=yes" in facts.get("kill_user_processes", ""),
+        own_addresses=(own := parse_own_addresses(facts.get("fib_trie", ""), facts.get("if_inet6", ""))),
+        routed_addresses=parse_routed_addresses(facts.get("routes", ""), own),
+        units=parse_units(facts.get("units", "")),
+        listens=frozenset(to_int(number) for number in facts.get("listens", "").split()),
+        units_sha256=facts.get("units_sha256", "").split(" ")[0],
+        resolves=parse_names(facts.get("names", "")),
+        hosts_file=facts.get("hosts", ""),
+        state_disk=parse_disk(facts.get("state_disk", "")),
+        open_to_state=parse_open_parts(facts.get("open_to_state", "")),
+        noexec="noexec" in facts.get("state_options", "").strip().rpartition("\n")[2].split(","),
+        live_restore=bool(facts.get("live_restore", "").strip()),
+        selinux_enforces=facts.get("selinux_enforces", "").strip() == "1",
+        runtimes=parse_units(facts.get("runtime_units", "")),
+        hung_runtimes=tuple(name for name in _RUNTIMES if name in facts.get("hung_runtimes", "").split()),
+        kubelet_health=facts.get("kubelet_health", "").strip(),
+        image_disk=parse_disk(facts.get("image_disk", "")),
+        image_gc_percent=to_int(facts.get("image_gc_percent", ""), MachineFacts().image_gc_percent),
+    )
+    claimed = "claim" in facts and host.role is not Role.WORKER  # runs claim masters: a worker has no say in it
+    markers = RunMarkers(
+        claim=parse_claim(facts["claim"], facts.get("silent_s", "")) if claimed else None,
+        hold=parse_hold(facts.get("hold", "")),
+        bumped_to=parse_bumps(facts.get("bumped_to", "")) if host.role is not Role.WORKER else 0,
+        attempts=parse_attempts(facts.get("attempts", "")),
+    )
+    return HostFacts(host=host.name, machine=machine, kubelet=parse_kubelet(facts), markers=markers)
+
+
+def read_volume(view: HostFacts, facts: dict[str, str]) -> HostFacts:
+    """Add the output of that look to the view."""
+    stat = facts.get("data_stat", "").split()
+    inodes = facts.get("data_inodes", "").split()
+    counts_inodes = len(inodes) > 3 and inodes[1] != "0"  # btrfs has no limit, and says 0 of 0
+    kib = facts.get("data_kib", "").split()
+    owner = _OWNER.fullmatch(facts.get("owner", "").strip())
+    volume = VolumeFacts(
+        data_disk=parse_disk(facts.get("data_disk", "")),
+        free_inodes=to_int(inodes[3], None) if counts_inodes else None,
+        data_bytes=to_int(kib[0]) * 1024 if kib else 0,
+        database_bytes=to_int(facts.get("database_bytes", "")),
+        data_written_s=to_int(facts.get("data_written", "")),
+        keeps_beside=bool(stat) and stat[0] == facts.get("parent_device", "").strip(),
+        is_unused="database_unused" in facts,
+        members_on_disk=tuple(facts.get("members_on_disk", "").split()),
+        data_entries=tuple(facts.get("data_entries", "").splitlines()),
+        member_links=tuple(facts.get("member_links", "").splitlines()),
+        wal_disk=parse_disk(facts.get("wal_disk", "")),
+        owner=f"{owner[1]} {owner[2] or '?'}" if owner else "",
+        mounts_within=tuple(facts.get("mounts_within", "").splitlines()),
+    )
+    member = replace(
+        at_real_paths(view.member, facts.get("real_paths", "")),
+        missing_certificates=tuple(facts.get("missing_certificates", "").split()),
+        tools=parse_tools(facts.get("tools", "")),
+        trust=parse_trust(facts),
+        installed=facts.get("etcd_version", "").strip(),
+        live=parse_live(facts),
+        refusal=printable(facts.get("refusal", "")[:300]),
+        etcdctl=path if is_host_path(path := facts.get("etcdctl", "").strip()) else "",
+    )
+    machine = replace(
+        view.machine,
+        sudo_logs=any(not it.startswith("!") for it in facts.get("sudo_logs", "").split()),
+        versions=parse_versions(facts.get("versions", "")),
+    )
+    return replace(view, machine=machine, volume=volume, member=member, needs=read_needs(facts))
+
+
+def at_real_paths(member: MemberFacts, text: str) -> MemberFacts:
+    """The member with the paths behind symbolic links: what is renamed must stay on the disk where the data is."""
+    paths = dict(line.split(" ", 1) for line in text.splitlines() if " /" in line)
+    if member.config is None or not paths:
+        return member
+    config = replace(
+        member.config,
+        data=paths.get("data", member.config.data),
+        member_path=paths.get("member", member.config.member_path),
+        wal_dir=paths.get("wal", member.config.wal_dir) if member.config.wal_dir else "",
+    )
+    other = config.data if member.other_data == member.config.data else member.other_data
+    return replace(member, config=config, other_data=other)
+
+
+def parse_versions(text: str) -> dict[str, tuple[int, int]]:
+    """Parse first lines of `--version`: `systemd 219`, `stat (GNU coreutils) 8.22`, `flock from util-linux 2.23.2`."""
+    found = re.findall(r"\b(systemd|coreutils|util-linux)\)? ([0-9]{1,6})(?:\.([0-9]{1,6}))?", text)
+    return {name: (int(major), int(minor or 0)) for name, major, minor in found}
+
+
+def parse_disk(text: str) -> Disk | None:
+    """Parse the output of `df -P -k` for one folder, or its last line -> a Disk."""
+    columns = text.strip().rpartition("\n")[2].split()
+    free_kib = to_int(columns[3], None) if len(columns) > 5 else None
+    if free_kib is None:
+        return None
+    return Disk(f"{columns[0]} {columns[5]}", free_kib * 1024, to_int(columns[1]) * 1024)
+
+
+def parse_units(text: str) -> dict[str, str]:
+    """Parse `systemctl show` blocks -> unit name to state: `not-found` or `active`, `inactive`, ..."""
+    units: dict[str, str] = {}
+    for lines in text.strip().split("\n\n"):
+        values = dict(line.partition("=")[::2] for line in lines.splitlines())
+        if _UNIT.fullmatch(name := values.get("Id", "")):
+            loaded = values.get("LoadState", "loaded")
+            units[name] = values.get("ActiveState", "unknown") if loaded == "loaded" else loaded
+    return units
+
+
+def parse_claim(text: str, silent_s: str) -> Claim:
+    """Parse the claim's JSON line -> a Claim. A line that cannot be read still means that somebody holds the host.
+
+    ``silent_s`` is seconds, or `ended`.
+    """
+    silent = None if silent_s.strip() == "ended" else int(silent_s) if _SECONDS.fullmatch(silent_s.strip()) else 0
+    try:
+        claim = json.loads(text)
+        check_format(claim.get("format", 1), newest=1)
+        told = (claim["attempt"], claim["laptop"], claim["taken_at_utc"])
+        attempt, laptop, taken = (printable(str(it)[:99]) for it in told)
+        if run := parse_run(str(claim["run"])):
+            return Claim(run, attempt, laptop, taken, silent)
+    except NewerFormatError:
+        return Claim("unknown", "", f"unknown (its claim is {NEWER})", "an unknown time", silent)
+    except (ValueError, KeyError, AttributeError, RecursionError):
+        pass
+    return Claim("unknown", "", "unknown (damaged claim)", "an unknown time", silent)

@@ -1,0 +1,134 @@
+"""What a member answers on its ports, and what its host says about certificates and keys. Pure."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+
+from orchestrator.core.hosts.encryption import parse_rules
+from orchestrator.core.hosts.host_facts import LiveMember, member_key
+from orchestrator.core.hosts.http import parse_http
+from orchestrator.core.hosts.sockets import parse_address
+from orchestrator.core.hosts.trust import Trust, parse_certificates
+from orchestrator.etcd.members import (
+    AnswerError,
+    Status,
+    parse_hash_kv,
+    parse_health,
+    parse_members,
+    parse_range,
+    parse_status,
+    parse_versions,
+)
+from orchestrator.kubernetes.contents import read_uid
+from orchestrator.kubernetes.fields import ObjectError
+
+FACTS = {
+    "lib/encryption_facts.sh": "encryption_keys encryption_rules",
+    "observe/needs.sh": "shared_files",
+    "observe/volume.sh": "api_leases certificates_shown client_alarms client_connections client_health client_revision"
+    " client_status kube_system peer_hashkv peer_members peer_version shared_files",
+}
+_NEEDS_USER = ("user name is empty", "permission denied", "CommonName of client sending a request against gateway")
+"""etcd's words if authentication is enabled (etcd 3.5, api/v3rpc/rpctypes/error.go, server/embed/serve.go)."""
+
+
+def parse_live(facts: dict[str, str]) -> LiveMember | None:
+    """Parse one member's answers on its peer and client port; None if the peer port did not answer."""
+    peer, version, health = (
+        parse_http(facts.get(name, "")) for name in ("peer_members", "peer_version", "client_health")
+    )
+    try:
+        members = {member_key(it.name, it.peer_urls): it for it in parse_members(peer.body)}
+        return LiveMember(
+            version=parse_versions(version.body).server,
+            cluster_id=peer.headers.get("x-etcd-cluster-id", ""),
+            members={key: member.peer_urls for key, member in members.items()},
+            ids={key: member.id for key, member in members.items()},
+            learners=frozenset(key for key, member in members.items() if member.is_learner),
+            revision=_revision(facts),
+            answers_clients=bool(health.body),
+            has_quorum=bool(health.body) and parse_health(health.body).healthy,
+            kube_system_uid=_uid(parse_http(facts.get("kube_system", "")).body),
+            api_servers=_last_parts(parse_http(facts.get("api_leases", "")).body),
+            wants_user=any(words in facts.get("kube_system", "") for words in _NEEDS_USER),
+            clients=tuple(filter(None, map(parse_address, facts.get("client_connections", "").split()))),
+            alarms=_alarms(facts),
+            used_bytes=status.used_bytes if (status := _status(facts)) else 0,
+        )
+    except AnswerError:
+        return None
+
+
+def _status(facts: dict[str, str]) -> Status | None:
+    with suppress(AnswerError):
+        return parse_status(parse_http(facts.get("client_status", "")).body)
+    return None
+
+
+def _alarms(facts: dict[str, str]) -> tuple[str, ...] | None:
+    """Read the active alarms from the status, or else from `/health`, which names one from etcd 3.5 on."""
+    if status := _status(facts):
+        return _alarms_in(" ".join(status.errors))
+    if "client_alarms" not in facts:
+        return ()
+    with suppress(AnswerError):
+        health = parse_health(parse_http(facts["client_alarms"]).body)
+        if health.healthy or health.reason:
+            return _alarms_in(health.reason)
+    return None
+
+
+def _alarms_in(text: str) -> tuple[str, ...]:
+    return tuple(alarm for alarm in ("CORRUPT", "NOSPACE") if alarm in text)
+
+
+def _revision(facts: dict[str, str]) -> int:
+    """Read the revision from whichever answer has it; 0 if none has."""
+    with suppress(ValueError, OverflowError):
+        return max(0, int(float(facts.get("client_revision", "").partition(" ")[2])))
+    if status := _status(facts):
+        return status.revision
+    with suppress(AnswerError):
+        return parse_range(parse_http(facts.get("kube_system", "")).body).revision
+    with suppress(AnswerError):
+        return parse_hash_kv(parse_http(facts.get("peer_hashkv", "")).body).revision
+    return 0
+
+
+def _uid(answer: str) -> str | None:
+    """Read the UID of the one object in an answer; None if there is no object, or it cannot be read."""
+    try:
+        found = parse_range(answer)
+        return read_uid(found.kvs[0].value) if found.kvs else None
+    except (AnswerError, ObjectError):
+        return None
+
+
+def _last_parts(answer: str) -> tuple[str, ...]:
+    """Read the last part of each key in an answer; nothing if it cannot be read."""
+    try:
+        return tuple(pair.key.decode("utf-8", "replace").rpartition("/")[2] for pair in parse_range(answer).kvs)
+    except AnswerError:
+        return ()
+
+
+def parse_trust(facts: dict[str, str]) -> Trust:
+    """Parse the output of `templates/host/lib/certificate.sh` and the lines of sha256sum."""
+    sums = [line.split("  ", 1) for line in facts.get("shared_files", "").splitlines() if "  " in line]
+    return Trust(
+        certificates=parse_certificates(facts.get("certificates_shown", ""), 2),  # peer, client
+        files={path: sha256 for sha256, path in sums},
+        encryption_keys=_encryption_keys(facts["encryption_keys"]) if "encryption_keys" in facts else None,
+        encryption=parse_rules(facts.get("encryption_rules", "")),
+    )
+
+
+def _encryption_keys(text: str) -> tuple[str, ...]:
+    """Parse lines such as `- aescbc:` and `- name: key1` -> `aescbc key1`; `identity` has no key."""
+    keys, provider = [], ""
+    for line in text.splitlines():
+        word, _, name = (part.strip(" -\"'") for part in line.partition(":"))
+        provider = provider if word == "name" else word
+        if word in ("name", "identity"):
+            keys.append(f"{provider} {name}".strip())
+    return tuple(keys)

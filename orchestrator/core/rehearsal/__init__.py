@@ -1,0 +1,1 @@
+"""Evaluate the results of a rehearsal."""

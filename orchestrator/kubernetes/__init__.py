@@ -1,0 +1,1 @@
+"""Parsers for the Kubernetes objects that an API server stores in etcd."""

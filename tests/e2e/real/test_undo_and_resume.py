@@ -1,0 +1,112 @@
+"""Recovery from interrupted runs and lost members on real Kubernetes: resume, abort, rollback and reinit."""
+
+from __future__ import annotations
+
+import json
+import threading
+import time
+from collections.abc import Sequence
+from pathlib import Path
+
+import pytest
+
+from tests.e2e.lab.commands import each
+from tests.e2e.lab.laptop import Laptop
+from tests.e2e.real.observers import outlived
+from tests.e2e.real.scene import Scene
+
+
+def test_restore_and_rollback_are_resumed_from_fresh_laptops(scene: Scene, tmp_path: Path) -> None:
+    """The laptop dies in five phases of the restore, and in three of the rollback."""
+    _resume_elsewhere(scene, tmp_path / "restore", scene.restore, ("stop", "down", "commit", "start", "api"))
+    scene.assert_restored()
+
+    plans = scene.real.machines.shell(scene.real.hosts.masters[0].name, "ls -d /var/lib/orchestrator/*/plan.json")
+    newest, started_s = max(path.split("/")[-2] for path in plans.split()), time.time()
+    _resume_elsewhere(scene, tmp_path / "rollback", ("rollback", newest, *scene.confirmed), ("down", "start", "api"))
+    scene.assert_as_before()
+    scene.assert_new_containers(started_s)
+    assert outlived(scene.real) == []
+
+
+@pytest.mark.soak
+def test_aborted_restore_leaves_everything_as_before(scene: Scene, laptop: Laptop, tmp_path: Path) -> None:
+    scene.crash_at("commit", laptop, *scene.restore)
+    aborted = Laptop(tmp_path / "other", None).run("abort", *scene.confirmed)
+    assert aborted.code == 0, aborted
+    scene.assert_as_before()
+    assert outlived(scene.real) == []
+
+
+@pytest.mark.soak
+def test_leader_without_data_is_reinitialized(scene: Scene, laptop: Laptop) -> None:
+    leader = scene.real.leader()
+    scene.real.destroy_data(leader)
+    if scene.real.layout.etcd_is_unit:  # otherwise systemd restarts etcd, which copies the others' data on its own
+        scene.real.machines.shell(leader, f"systemctl stop etcd; rm -rf {scene.real.layout.data}/member")
+    another = next(host.name for host in scene.real.hosts.servers if host.name != leader)
+    scene.real.wait(lambda: scene.texts(another) == scene.later, "the others' answer")
+    joined = laptop.run("reinit", leader, *scene.confirmed)
+    assert joined.code == 0, joined
+    scene.assert_as_before()
+    assert len(scene.real.etcdctl("member", "list")["members"]) == len(scene.real.hosts.masters)
+
+
+def test_restore_after_two_of_three_lost_their_data(scene: Scene, laptop: Laptop) -> None:
+    """Without a revision bump, pods on the worker keep stale watches. The suggested command restarts those pods."""
+    each(scene.real.hosts.masters[:2], lambda host: scene.real.destroy_data(host.name))
+    started_s, inventory = time.time(), scene.without_bump("services")
+    restored = laptop.run(*scene.restore_by(inventory))
+    if scene.real.layout.name == "kublr":  # on Kublr, restarting the services restarts every container
+        assert restored.code == 0, restored
+    else:
+        assert (restored.code, "on worker-1 kept watches" in restored.error) == (10, True), restored
+        assert restored.next_step == f"orchestrator restart-workers -i {inventory} --restart pods"
+        ended = laptop.run(*restored.next_step.split()[1:], "--confirm", scene.real.machines.name)
+        assert ended.code == 0, ended
+    scene.assert_restored()
+    scene.assert_new_containers(started_s)
+
+
+@pytest.mark.soak
+def test_restore_survives_master_power_loss(scene: Scene, laptop: Laptop, tmp_path: Path) -> None:
+    """The restore has no revision bump, so every container is restarted."""
+    victim, started_s = scene.real.hosts.masters[1].name, time.time()
+    with laptop.start(*scene.restore_by(scene.without_bump("pods"))) as process:
+        process.until(" keep: ")
+        scene.real.machines.kill(victim)
+        threading.Timer(10, scene.real.machines.wake, (victim,)).start()
+        ended = process.end()
+    if ended.code != 0:
+        scene.expire_heartbeat()
+        ended = Laptop(tmp_path / "other", None).run("resume", *scene.confirmed)
+    assert ended.code == 0, ended
+    scene.assert_restored()
+    scene.assert_new_containers(started_s)
+
+
+def test_controllers_run_although_a_worker_is_switched_off(scene: Scene, laptop: Laptop) -> None:
+    machines, worker = scene.real.machines, scene.real.hosts.workers[0].name
+    try:
+        with laptop.start(*scene.restore) as process:
+            process.until(" keep: ")
+            machines.kill(worker)
+            process.until(" workers: ")
+            for host in scene.real.hosts.servers:
+                assert machines.shell(host.name, "pgrep -cx 'kube-controller|kube-scheduler'").strip() == "2"
+            process.kill()
+        scene.expire_heartbeat()
+        resumed = laptop.run("resume", *scene.confirmed, "--without", worker, "--json")
+        assert (resumed.code, json.loads(resumed.out)["down"]) == (0, {}), resumed
+    finally:
+        machines.wake(worker)
+    scene.assert_restored()
+
+
+def _resume_elsewhere(scene: Scene, homes: Path, command: Sequence[str | Path], phases: Sequence[str]) -> None:
+    """Kill the command in each phase, and each time resume from a new laptop that has only the inventory."""
+    for phase in phases:
+        scene.crash_at(phase, Laptop(homes / phase, None), *command)
+        command = ("resume", *scene.confirmed)
+    ended = Laptop(homes / "last", None).run(*command)
+    assert ended.code == 0, ended

@@ -1,0 +1,159 @@
+"""Snapshots that are compressed or inside an archive."""
+
+from __future__ import annotations
+
+import bz2
+import gzip
+import hashlib
+import io
+import lzma
+import subprocess
+import sys
+import tarfile
+import zipfile
+from collections.abc import Callable
+from functools import reduce
+from pathlib import Path
+
+import pytest
+
+from orchestrator.adapters.stores import packed
+from orchestrator.adapters.stores.first_bytes import is_plain
+from orchestrator.adapters.stores.packed import pack, packing_of, unpack
+from orchestrator.adapters.zstandard import zstd
+from orchestrator.errors import UsageError
+
+SNAPSHOT = (Path(__file__).parents[3] / "fuzz/corpus/kubernetes.db").read_bytes()
+
+
+def make_tar(mode: str, **files: bytes) -> bytes:
+    buffer = io.BytesIO()
+    with tarfile.open(fileobj=buffer, mode=mode) as archive:  # type: ignore[call-overload]
+        for name, content in files.items():
+            entry = tarfile.TarInfo(f"./{name}")
+            entry.size = len(content)
+            archive.addfile(entry, io.BytesIO(content))
+    return buffer.getvalue()
+
+
+def make_zip(**files: bytes) -> bytes:
+    buffer = io.BytesIO()
+    with zipfile.ZipFile(buffer, "w", zipfile.ZIP_DEFLATED) as archive:
+        for name, content in files.items():
+            archive.writestr(name, content)
+    return buffer.getvalue()
+
+
+def with_password(archive: bytes) -> bytes:
+    """Mark a zip archive as encrypted in both headers (PKWARE, APPNOTE.TXT, general purpose bit 0)."""
+    marked = bytearray(archive)
+    marked[6] |= 1
+    marked[archive.rindex(b"PK\x01\x02") + 8] |= 1
+    return bytes(marked)
+
+
+def archive_with_long_name() -> bytes:
+    """Return a small archive with one file name that takes 100 MB to read."""
+    entry = tarfile.TarInfo("././@LongLink")
+    entry.type, entry.size = tarfile.GNUTYPE_LONGNAME, 100 << 20
+    return gzip.compress(entry.tobuf() + bytes(entry.size + 1024))
+
+
+def compressors() -> dict[str, Callable[[bytes], bytes]]:
+    return {
+        "gzip": gzip.compress,
+        "zstd": zstd.compress,
+        "pzstd": lambda content: b"".join(
+            b"\x50\x2a\x4d\x18\x04\0\0\0size" + zstd.compress(half) for half in (content[:999], content[999:])
+        ),
+        "zstd with a comment": lambda content: b"\x5f\x2a\x4d\x18\x02\0\0\0hi" + zstd.compress(content),
+        "bzip2": bz2.compress,
+        "xz": lzma.compress,
+        "zip": lambda content: make_zip(snapshot=content, notes=b"of Tuesday"),
+        "tar": lambda content: make_tar("w", facts=b"{}", snapshot=content),
+        "tar.gz": lambda content: make_tar("w:gz", snapshot=content),
+        "zip in gzip": lambda content: gzip.compress(make_zip(snapshot=content)),
+        "gzip in gzip": lambda content: gzip.compress(gzip.compress(content)),
+        "gzip in tar": lambda content: make_tar("w", snapshot=gzip.compress(content)),
+    }
+
+
+@pytest.mark.parametrize("kind", compressors())
+def test_snapshot_is_extracted_from_every_format(kind: str, tmp_path: Path) -> None:
+    file, part = tmp_path / "backup.db", tmp_path / "part"
+    file.write_bytes(compressors()[kind](SNAPSHOT))
+    assert not is_plain(str(file))
+    unpack(file, part, "backup.db")
+    assert part.read_bytes() == SNAPSHOT
+
+
+def test_plain_snapshot_is_read_in_place(tmp_path: Path) -> None:
+    file = tmp_path / "backup.zip"
+    file.write_bytes(SNAPSHOT)
+    assert is_plain(str(file))
+    assert is_plain(str(tmp_path / "missing.db")), "the caller reports a missing file when opening it"
+
+
+@pytest.mark.parametrize(
+    ("content", "reason"),
+    [
+        (make_zip(a=SNAPSHOT, b=SNAPSHOT), "contains several snapshots, among them b"),
+        (make_zip(notes=b"of Tuesday"), "contains no etcd snapshot"),
+        (gzip.compress(SNAPSHOT)[:-100], "cannot be unpacked"),
+        (zstd.compress(SNAPSHOT)[:-200], "cannot be unpacked"),
+        (make_zip(a=SNAPSHOT)[:-300], "cannot be unpacked"),
+        (make_zip(**{"a/../../b": SNAPSHOT}), "cannot be unpacked: the path 'a/../../b' in it leads out of it"),
+        (with_password(make_zip(a=SNAPSHOT)), "cannot be unpacked: .*password"),
+        (reduce(lambda data, _: gzip.compress(data), range(9), SNAPSHOT), "cannot be unpacked: it is packed more than"),
+        (archive_with_long_name(), "cannot be unpacked: a name in it, or its list of files, is too long"),
+    ],
+    ids=["two", "none", "gzip", "zstd", "zip", "out", "password", "layers", "memory"],
+)
+def test_extraction_error_gives_reason(content: bytes, reason: str, tmp_path: Path) -> None:
+    file = tmp_path / "backup"
+    file.write_bytes(content)
+    with pytest.raises(UsageError, match=f"^x {reason}"):
+        unpack(file, tmp_path / "part", "x")
+
+
+def test_decompression_bomb_is_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(packed, "_BYTES_MAX", 4096)
+    (tmp_path / "bomb").write_bytes(gzip.compress(SNAPSHOT))
+    with pytest.raises(UsageError, match="unpacks to more than"):
+        unpack(tmp_path / "bomb", tmp_path / "part", "bomb")
+
+
+@pytest.mark.parametrize(("compression", "suffix"), [("zstd", ".zst"), ("gzip", ".gz")])
+def test_backup_is_compressed_in_place(compression: str, suffix: str, tmp_path: Path) -> None:
+    part = tmp_path / "part"
+    part.write_bytes(SNAPSHOT)
+    compressed = pack(part, packing_of(compression, []))
+    assert (compressed.ending, compressed.size_bytes) == (suffix, part.stat().st_size)
+    assert compressed.sha256 == hashlib.sha256(part.read_bytes()).hexdigest()
+    assert (list(tmp_path.iterdir()), part.stat().st_mode & 0o777) == ([part], 0o600)
+    unpack(part, tmp_path / "unpacked", "backup")
+    assert (tmp_path / "unpacked").read_bytes() == SNAPSHOT
+    with pytest.raises(UsageError, match=r"unknown compression 'lzw' \(expected zstd or gzip\)"):
+        packing_of("lzw", [])
+
+
+@pytest.mark.parametrize("magic", [b"-----BEGIN PGP MESSAGE-----", b"Salted__1234", b"SQLite format 3\0"])
+def test_unsupported_file_type_is_identified(magic: bytes, tmp_path: Path) -> None:
+    (tmp_path / "backup.db").write_bytes(magic + bytes(100))
+    with pytest.raises(UsageError, match=r"is encrypted|is an SQLite database"):
+        is_plain(str(tmp_path / "backup.db"))
+
+
+@pytest.mark.parametrize("content", [SNAPSHOT, gzip.compress(SNAPSHOT)], ids=["plain", "packed"])
+def test_snapshot_is_read_from_stdin(content: bytes) -> None:
+    argv = [sys.executable, "-m", "orchestrator", "snapshot", "inspect", "-"]
+    result = subprocess.run(argv, input=content, capture_output=True, check=False)
+    assert result.returncode == 0, result.stderr.decode()
+    assert b"revision" in result.stdout
+
+
+def test_binary_openpgp_message_is_identified(tmp_path: Path) -> None:
+    path = tmp_path / "backup.db.gpg"
+    path.write_bytes(b"\x8c\x0d\x04\x09" + bytes(60))
+    with pytest.raises(UsageError, match="gpg --decrypt"):
+        is_plain(str(path))

@@ -1,0 +1,61 @@
+"""Keys for objects that are encrypted at rest. tests/e2e/real decrypts what a real API server wrote."""
+
+from base64 import b64encode
+
+import pytest
+from cryptography.hazmat.primitives.ciphers.aead import AESGCM
+from hypothesis import given
+from hypothesis import strategies as st
+
+from orchestrator.adapters.objects.at_rest import NO_KEYS, Key, Keys, parse_keys
+from orchestrator.errors import UsageError
+from orchestrator.kubernetes.fields import CBOR, ObjectError, read_cbor
+
+SECRET, PLAIN, PATH = b"k" * 32, b'{"kind":"Widget"}', b"/registry/example.com/widgets/a"
+STORED = b"k8s:enc:aesgcm:v1:one:" + bytes(12) + AESGCM(SECRET).encrypt(bytes(12), PLAIN, PATH)
+FILE = (
+    "resources:\n- resources: ['*.*']\n  providers:\n  - identity: {}\n  - aesgcm: {keys: [{name: one, secret: %s}]}\n"
+)
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+@pytest.mark.parametrize("line_end", ["\n", "\r\n"])
+def test_a_configuration_in_any_encoding(encoding, line_end):
+    keys = parse_keys((FILE % b64encode(SECRET).decode()).replace("\n", line_end).encode(encoding), "keys.yml")
+    assert keys.decrypt(STORED, PATH) == PLAIN
+    assert "kkk" not in repr(keys)
+
+
+@pytest.mark.parametrize("text", ["", "[hunter2", "resources: hunter2", FILE % "hunter2", "hunter2: *a"])
+def test_a_bad_configuration_is_not_quoted(text):
+    with pytest.raises(UsageError, match="is not an EncryptionConfiguration") as raised:
+        parse_keys(text.encode(), "keys.yml")
+    assert "hunter2" not in raised.value.message
+    assert raised.value.__cause__ is None
+
+
+@pytest.mark.parametrize(
+    ("keys", "value", "why"),
+    [
+        (NO_KEYS, STORED, "aesgcm one: pass the masters' configuration with --encryption-config"),
+        (Keys((Key("aesgcm", "two", SECRET),), "keys.yml"), STORED, "keys.yml has no such key"),
+        (Keys((Key("aesgcm", "one", b"x" * 32),), "keys.yml"), STORED, "keys.yml has another key of that name"),
+        (NO_KEYS, b"k8s:enc:kms:v2:vault:...", "KMS provider vault"),
+    ],
+)
+def test_an_unreadable_object_says_what_is_needed(keys, value, why):
+    with pytest.raises(ObjectError, match=why):
+        keys.decrypt(value, PATH)
+
+
+@given(st.sampled_from(["aescbc", "aesgcm", "secretbox"]), st.sampled_from([SECRET, b"short"]), st.binary(max_size=80))
+def test_damaged_ciphertext_is_an_unreadable_object(provider, secret, data):
+    key = Key(provider, "one", secret)
+    with pytest.raises(ObjectError):
+        Keys((key,)).decrypt(key.prefix + data, PATH)
+
+
+@pytest.mark.parametrize("data", [b"", b"\x01", b"\xa1\x41", b"\xa1\x80\x01", b"\xa1\x41a\xd6\x01"])
+def test_damaged_cbor_is_an_unreadable_object(data):
+    with pytest.raises(ObjectError):
+        read_cbor(CBOR + data)

@@ -1,0 +1,39 @@
+"""`status` logs in to hundreds of workers only if the run may have come to them."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+from typing import cast
+
+import pytest
+
+from orchestrator.adapters.clock import SystemClock
+from orchestrator.app.runs.listing import find_with_plan
+from orchestrator.app.session.cluster import Cluster
+from orchestrator.distros import KUBLR
+from orchestrator.ports import Connections, Remote, Reporter
+from tests.support.builders import RUN, inventory, plan, scripts
+from tests.unit.app.recorded_hosts import Recorded
+
+
+@pytest.mark.parametrize(
+    ("step", "opened"), [("claim.take", False), ("start.lift", False), ("api.proven", True), ("release.claim", True)]
+)
+def test_workers_are_asked_once_their_phase_may_have_begun(step: str, opened: bool) -> None:
+    made = plan()
+    assert step in {it.name for phase in made.phases for it in phase.steps}
+    acts = f"act {step} 1 ended 0"
+
+    async def log_in(names: Sequence[str]) -> Connections:
+        return Connections({name: cast(Remote, Recorded(made, {"acts": acts})) for name in names})
+
+    async def work() -> Cluster:
+        masters = await log_in([host.name for host in inventory().masters])
+        cluster = Cluster(inventory(), KUBLR, scripts(), masters, SystemClock(), cast(Reporter, None), log_in=log_in)
+        found = await find_with_plan(cluster, RUN)
+        assert found and found[0].records.keys() == cluster.opened.hosts
+        return cluster
+
+    names = asyncio.run(work()).opened.hosts
+    assert ("worker-1" in names, "worker-2" in names) == (opened, opened)

@@ -1,0 +1,40 @@
+"""The wait for a silent holder ends, whatever the masters say of it."""
+
+from __future__ import annotations
+
+from typing import cast
+
+import pytest
+
+from orchestrator.adapters.clock import SystemClock
+from orchestrator.adapters.screen.reporters import QuietReporter
+from orchestrator.app.runs.history import LoadedRun, find_run
+from orchestrator.app.runs.takeover import await_silence
+from orchestrator.app.session.cluster import Cluster
+from orchestrator.distros import KUBLR
+from orchestrator.errors import LockedError
+from orchestrator.ports import Connections, Remote
+from tests.support.builders import RUN, inventory, plan, scripts
+from tests.unit.app.recorded_hosts import Recorded
+
+
+class FewSleeps(SystemClock):
+    slept = 0
+
+    async def sleep(self, seconds: float) -> None:
+        self.slept += 1
+        assert self.slept < 10, "it waits without end"
+
+
+@pytest.mark.parametrize("silent_s", ["0", "30", "-3600"])
+async def test_silence_that_does_not_grow_is_not_waited_for(silent_s: str) -> None:
+    made, claim = (
+        plan(),
+        f'{{"run":"{RUN}","attempt":"1-a1b2c3","laptop":"other","taken_at_utc":"2026-11-22T03:10:07Z"}}',
+    )
+    host = cast(Remote, Recorded(made, {"claim": claim, "silent_s": silent_s}))
+    cluster = Cluster(
+        inventory(), KUBLR, scripts(), Connections(dict.fromkeys(made.masters, host)), FewSleeps(), QuietReporter()
+    )
+    with pytest.raises(LockedError, match="is in progress on other"):
+        await await_silence(cluster, LoadedRun(cluster, await find_run(cluster, RUN), made))

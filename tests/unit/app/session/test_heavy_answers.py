@@ -1,0 +1,72 @@
+"""What is too heavy to parse stops only the host that sends it."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator
+from dataclasses import dataclass
+from hashlib import sha256
+from typing import cast
+
+import pytest
+
+from orchestrator.adapters.clock import SystemClock
+from orchestrator.app.objects.api_servers import HostApi
+from orchestrator.app.runs.history import read_plans
+from orchestrator.app.session.cluster import Cluster
+from orchestrator.core.hosts.api_calls import ApiRequest, Door
+from orchestrator.core.model.outcome import Command, Failure, Output
+from orchestrator.distros import DISTROS
+from orchestrator.engine.host_file import read_text
+from orchestrator.frozen import canonical_json
+from orchestrator.ports import Connections, HostReadError, Remote, Reporter
+from tests.support import builders
+from tests.support.facts_text import facts_text
+
+PLAN = builders.plan()
+LIGHT = canonical_json(PLAN).encode()
+HEAVY = LIGHT + b"\n" * 1_000_000
+
+
+@dataclass(frozen=True)
+class Master:
+    """A host with one file, and with objects of which no two fit into an answer."""
+
+    file: bytes = b""
+    name: str = "master"
+
+    async def read(self, path: str, most_bytes: int = 0) -> AsyncIterator[bytes]:
+        yield self.file
+
+    async def query(self, command: Command) -> Output:
+        _, _, path, *more = command.values["requests"].split()
+        said = facts_text({"readyz": "ok", "answers": f'{{"path":"{path}"}}200'})
+        return Output(None, failure=Failure.TOO_LONG) if more else Output(0, said.encode())
+
+
+def cluster_with(files: dict[str, bytes]) -> Cluster:
+    return Cluster(
+        inventory=builders.inventory(),
+        distro=DISTROS["kublr"],
+        scripts=builders.scripts(),
+        opened=Connections({name: cast(Remote, Master(file)) for name, file in files.items()}),
+        clock=SystemClock(),
+        reporter=cast(Reporter, None),
+    )
+
+
+@pytest.mark.parametrize("others", [LIGHT, HEAVY, HEAVY + b" "], ids=["light", "the same", "as heavy"])
+async def test_heavy_plan_is_read_if_the_others_have_one(others: bytes) -> None:
+    files = {"master-1": HEAVY, "master-2": others, "master-3": others}
+    told = {name: sha256(file).hexdigest() for name, file in files.items()}
+    plans = await read_plans(cluster_with(files), PLAN.run, told)
+    assert list(plans.values()) == [None if others is LIGHT else PLAN, PLAN, PLAN]
+
+
+async def test_heavy_file_is_refused() -> None:
+    with pytest.raises(HostReadError, match="MiB of memory"):
+        await read_text(cast(Remote, Master(HEAVY)), "attempt")
+
+
+async def test_large_objects_come_in_several_answers() -> None:
+    api, paths = HostApi(cluster_with({"master-1": b""}), "master-1", Door(6443, ("::1",), "/conf")), ["/a", "/b", "/c"]
+    assert [it.body["path"] for it in await api.send_requests([ApiRequest("GET", path) for path in paths])] == paths

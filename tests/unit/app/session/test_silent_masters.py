@@ -1,0 +1,80 @@
+"""A master that does not answer stops neither `backup` nor `salvage`, but `schedule`. All name it."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from pathlib import Path
+from typing import cast
+
+import pytest
+
+from orchestrator.adapters.clock import SystemClock
+from orchestrator.adapters.screen.reporters import QuietReporter
+from orchestrator.adapters.stores.directory import BackupFolder
+from orchestrator.adapters.stores.packed import Packing
+from orchestrator.app.backups.salvage import salvage
+from orchestrator.app.backups.schedules import plan_schedule
+from orchestrator.app.backups.take import back_up
+from orchestrator.app.session.cluster import Cluster
+from orchestrator.core.backups.catalog import describe_backup
+from orchestrator.core.backups.salvage import salvage_lines
+from orchestrator.core.model.outcome import Command, Failure, Output
+from orchestrator.core.report.json_output import salvage_json
+from orchestrator.distros import KUBLR
+from orchestrator.errors import OrchestratorError, UnreachableError
+from orchestrator.ports import Connections, Remote
+from tests.support import builders
+from tests.support.facts_text import facts_text
+from tests.support.logins import connections
+from tests.unit.distros.recordings import recorded
+
+
+class Master:
+    """A host without etcd, or one whose look fails."""
+
+    def __init__(self, *, fails: bool) -> None:
+        self.fails = fails
+
+    async def query(self, command: Command) -> Output:
+        return Output(1, stderr=b"I/O error") if self.fails else Output(0, facts_text({"hostname": "a"}).encode())
+
+
+def cluster() -> Cluster:
+    opened: dict[str, Remote | Output] = {
+        "master-1": cast(Remote, Master(fails=False)),
+        "master-2": cast(Remote, Master(fails=True)),
+        "master-3": Output(None, failure=Failure.LOGIN, detail="login refused"),
+    }
+    return Cluster(builders.inventory(), KUBLR, builders.scripts(), connections(opened), SystemClock(), QuietReporter())
+
+
+async def test_salvage_goes_on_with_the_others(tmp_path: Path) -> None:
+    with pytest.raises(OrchestratorError, match=r"nothing salvaged: master-1: .*I/O error; master-3: login refused"):
+        await salvage(cluster(), tmp_path / "a.db", None)
+
+
+async def test_backup_goes_on_with_the_others(tmp_path: Path) -> None:
+    store = BackupFolder(tmp_path)
+    with pytest.raises(OrchestratorError, match=r"backup failed: .*I/O error; master-3: no answer: login refused"):
+        await back_up(cluster(), store, store.spool, every=False, most=None, days=None, packing=Packing())
+
+
+async def test_no_schedule_is_planned_without_the_present_one() -> None:
+    class NoTimers:
+        async def query(self, command: Command) -> Output:
+            if command.argv[0] == "observe/timer.sh":
+                return Output(None, failure=Failure.TIMEOUT, detail="no answer in time")
+            return Output(0, facts_text(recorded("master")).encode())
+
+    alone = replace(
+        cluster(), inventory=builders.inventory(1, 0), opened=Connections({"master-1": cast(Remote, NoTimers())})
+    )
+    with pytest.raises(UnreachableError, match=r"(?s)cannot read the schedule.*master-1: no answer in time"):
+        await plan_schedule(alone, None, Path("prod-1.yml"))
+
+
+def test_result_of_salvage_names_who_was_not_asked() -> None:
+    facts = describe_backup("prod-1", "2026-11-23T03:00:07Z", builders.masters()["master-1"], builders.snapshot_facts())
+    silent = {"master-3": "login refused"}
+    assert "may have newer writes: login refused" in dict(salvage_lines("a.db", facts, (), {}, silent))["master-3"]
+    assert salvage_json("a.db", facts, (), {}, silent).silent == silent

@@ -1,0 +1,132 @@
+"""A sudo password comes from a real terminal, or from a file that only its owner can read."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import pty
+import termios
+import tty
+from collections.abc import Iterator
+from dataclasses import dataclass
+from pathlib import Path
+
+import pytest
+
+from orchestrator.app.session.sudo import FILE, SudoPasswords
+from orchestrator.core.inventory.declared import Sudo
+from orchestrator.errors import LoginError
+from tests.support.builders import inventory
+
+CTRL_D = "\x04"
+
+
+@dataclass
+class Keyboard:
+    """The operator's side of the terminal that is standard input."""
+
+    window: int
+
+    @property
+    def echoes(self) -> bool:
+        return bool(termios.tcgetattr(self.window)[tty.LFLAG] & termios.ECHO)
+
+    async def asked(self, passwords: SudoPasswords, host: str) -> asyncio.Task[str]:
+        question = asyncio.create_task(passwords.of(host))
+        await asyncio.sleep(0)
+        assert not question.done(), "nobody was asked"
+        assert not self.echoes
+        return question
+
+    async def answer(self, passwords: SudoPasswords, host: str, keys: str) -> str:
+        question = await self.asked(passwords, host)
+        os.write(self.window, keys.encode())
+        return await question
+
+
+@pytest.fixture
+def keyboard(monkeypatch: pytest.MonkeyPatch) -> Iterator[Keyboard]:
+    window, program = pty.openpty()
+    monkeypatch.delenv(FILE, raising=False)
+    with os.fdopen(program) as stdin:
+        monkeypatch.setattr("sys.stdin", stdin)
+        yield Keyboard(window)
+    os.close(window)
+
+
+async def test_each_host_is_asked_for(keyboard: Keyboard) -> None:
+    passwords = SudoPasswords(inventory())
+    assert await keyboard.answer(passwords, "master-1", " of masters \n") == " of masters "
+    assert await keyboard.answer(passwords, "master-2", "\n") == " of masters "
+    assert await keyboard.answer(passwords, "worker-1", "of workers\n") == "of workers"
+    with pytest.raises(LoginError, match="worker-2: sudo needs a password, but none was typed"):
+        await keyboard.answer(passwords, "worker-2", CTRL_D)
+
+
+def declared_for_masters() -> SudoPasswords:
+    usual = inventory()
+    masters = (host.model_copy(update={"sudo": Sudo.PASSWORD}) for host in usual.masters)
+    return SudoPasswords(usual.model_copy(update={"hosts": (*masters, *usual.workers)}))
+
+
+async def test_only_declared_hosts_share_a_password(keyboard: Keyboard) -> None:
+    passwords = declared_for_masters()
+    assert await keyboard.answer(passwords, "master-1", "shared\n") == "shared"
+    assert await keyboard.answer(passwords, "worker-1", "its own\n") == "its own"
+    assert await passwords.of("master-2") == "shared"
+
+
+async def test_interrupt_ends_the_question_and_restores_the_echo(keyboard: Keyboard) -> None:
+    question = await keyboard.asked(SudoPasswords(inventory()), "master-1")
+    question.cancel()
+    await asyncio.wait([question])
+    assert keyboard.echoes
+
+
+async def read(monkeypatch: pytest.MonkeyPatch, place: Path, host: str = "master-1") -> str:
+    monkeypatch.setenv(FILE, str(place))
+    return await SudoPasswords(inventory()).of(host)
+
+
+def private(path: Path, text: str) -> Path:
+    path.touch(mode=0o600)
+    path.write_text(text)
+    return path
+
+
+async def test_password_is_read_from_its_file(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    path = private(tmp_path / "password", "secret\n")
+    assert await read(monkeypatch, path) == "secret"
+    path.chmod(0o640)
+    with pytest.raises(LoginError, match="readable by other users"):
+        await read(monkeypatch, path)
+
+
+async def test_only_declared_hosts_get_the_file(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    monkeypatch.setenv(FILE, str(private(tmp_path / "password", "secret\n")))
+    assert await declared_for_masters().of("master-2") == "secret"
+    with pytest.raises(LoginError, match="is for the hosts with `sudo: password`"):
+        await declared_for_masters().of("worker-1")
+
+
+async def test_folder_gives_each_host_its_own_password(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    private(tmp_path / "master-1", "secret\n")
+    assert await read(monkeypatch, tmp_path) == "secret"
+    with pytest.raises(LoginError, match="worker-1: No such file or directory"):
+        await read(monkeypatch, tmp_path, "worker-1")
+
+
+async def test_file_that_is_not_text_is_named(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    (tmp_path / "key").write_bytes(b"\xff\xfe")
+    with pytest.raises(LoginError, match="not text"):
+        await read(monkeypatch, tmp_path / "key")
+
+
+@pytest.mark.parametrize("text", ["\ufeffs\u00e9cret ", "s\u00e9cret \r\n", "\ufeffs\u00e9cret \n\n# a note\n"])
+async def test_only_first_line_without_bom_is_used(monkeypatch: pytest.MonkeyPatch, tmp_path: Path, text: str) -> None:
+    assert await read(monkeypatch, private(tmp_path / "password", text)) == "s\u00e9cret "
+
+
+async def test_empty_password_is_not_sent(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    with pytest.raises(LoginError, match="first line is empty"):
+        await read(monkeypatch, private(tmp_path / "password", "\nsecret\n"))

@@ -1,0 +1,20 @@
+"""The state of a scheduled backup, as a sample."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Any
+
+from orchestrator.core.backups.schedule_status import (
+    MasterSchedule,
+    VerificationStatus,
+)
+
+
+def standing(host: str = "master-1", **changed: Any) -> MasterSchedule:
+    well = MasterSchedule(host, {"a": "b"}, active=True, now_s=100_000, good_s=96_400, size_bytes=5, took_s=2)
+    well = replace(well, name="prod-1-x", last="good", last_s=96_400)
+    return replace(well, **changed)
+
+
+WELL = VerificationStatus(good_at_s=92_800, age_s=7200, name="prod-1-w", revision=7, last="good", overdue=False)

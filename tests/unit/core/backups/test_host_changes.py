@@ -1,0 +1,89 @@
+"""What differs between an archive and its masters, from what the hosts say."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from hashlib import sha256
+
+import pytest
+
+from orchestrator.core.backups.host_changes import (
+    FileState,
+    change_rows,
+    changed,
+    compare,
+    foreign_file,
+    in_the_way,
+    parse_state,
+)
+from orchestrator.core.backups.host_files import About, HostFile, Kind
+
+CA, KEY = "/etc/kubernetes/pki/ca.crt", "/etc/kubernetes/pki/ca.key"
+SUM = sha256(b"key").hexdigest()
+FILE = HostFile(KEY, Kind.FILE, 0o600, 998, 998, "etcd", "etcd", "etc_t", content=b"key")
+LINE = f"regular file\t600 etcd 101 etcd 102\tetc_t\t{SUM}\t{KEY}"
+
+
+def state(line: str, file: HostFile = FILE) -> FileState:
+    return compare([file], parse_state(line))[file.path]
+
+
+@pytest.mark.parametrize(
+    ("old", "new"),
+    [("", ""), ("etc_t", "?"), ("etc_t", "")],
+)
+def test_equal_file_is_the_same_whatever_number_its_owner_has(old: str, new: str) -> None:
+    assert state(LINE.replace(old, new) if old else LINE) is FileState.SAME
+
+
+@pytest.mark.parametrize(
+    ("old", "new"),
+    [("600", "644"), ("etcd 101", "root 0"), ("etcd 102", "root 0"), ("etc_t", "var_t"), (SUM, "ab"), ("regular", "x")],
+)
+def test_any_difference_counts(old: str, new: str) -> None:
+    assert state(LINE.replace(old, new)) is FileState.DIFFERENT
+
+
+def test_owner_without_a_name_is_compared_by_number() -> None:
+    nameless = replace(FILE, user="", group="")
+    assert state(LINE.replace("etcd 101 etcd 102", "UNKNOWN 998 UNKNOWN 998"), nameless) is FileState.SAME
+
+
+@pytest.mark.parametrize("line", ["", "nonsense", LINE.replace("etcd 101", "etcd"), LINE.partition("\t")[2]])
+def test_line_that_cannot_be_read_counts_as_missing(line: str) -> None:
+    assert state(line) is FileState.MISSING
+
+
+def test_folder_only_has_to_exist() -> None:
+    folder = HostFile("/etc/kubernetes", Kind.FOLDER, 0o755)
+    said = "directory\t700 etcd 1 etcd 1\t?\t\t/etc/kubernetes"
+    assert state(said, folder) is FileState.SAME
+    assert in_the_way([folder], parse_state(said)) == ""
+    assert in_the_way([folder], parse_state(said.replace("directory", "symbolic link"))) == "/etc/kubernetes"
+
+
+def test_host_of_another_cluster_shares_no_file() -> None:
+    about = About(cluster="prod-1", taken_at_utc="", folders={}, shared_files={CA: "aa", KEY: SUM})
+    other = LINE.replace(SUM, "bb")
+    assert foreign_file(about, parse_state("")) == ""
+    assert foreign_file(about, parse_state(LINE)) == ""
+    assert foreign_file(about, parse_state(other)) == KEY
+    renewed = f"{other}\n{LINE.replace(SUM, 'aa').replace(KEY, CA)}"
+    assert foreign_file(about, parse_state(renewed)) == "", "only the key was replaced since then"
+
+
+def test_rows_name_what_is_written_and_count_the_rest() -> None:
+    states = {
+        "master-1": {CA: FileState.SAME, KEY: FileState.DIFFERENT, "/etc/a": FileState.SAME},
+        "master-2": {CA: FileState.MISSING, KEY: FileState.MISSING, "/etc/a": FileState.MISSING},
+    }
+    assert list(change_rows(states, ("master-3",))) == [
+        ("STATE", "PATH", "MASTERS"),
+        ("missing", "/etc/a", "master-2"),
+        ("missing", CA, "master-2"),
+        ("missing", KEY, "master-2"),
+        ("different", KEY, "master-1"),
+        ("same", "2 paths", "master-1"),
+        ("unknown", "not in the archive", "master-3"),
+    ]
+    assert changed(states["master-1"]) == (KEY,)

@@ -1,0 +1,49 @@
+"""The resources of Kubernetes that the way from a key back to a request knows: all that etcd may hold."""
+
+from __future__ import annotations
+
+import json
+
+from orchestrator.adapters.objects.kubernetes_schema import TABLE
+from orchestrator.kubernetes.api_groups import served_as
+from tools.schema.__main__ import format_table
+
+NEVER_STORED = {
+    "": "bindings componentstatuses ephemeralcontainers podstatusresults rangeallocations",
+    "apidiscovery.k8s.io": "apigroupdiscoveries",
+    "apiextensions.k8s.io": "customresourcedefinitions",  # its key has the group
+    "apps": "scales",
+    "authentication.k8s.io": "selfsubjectreviews tokenrequests tokenreviews",
+    "authorization.k8s.io": "localsubjectaccessreviews selfsubjectaccessreviews selfsubjectrulesreviews "
+    "subjectaccessreviews",
+    "autoscaling": "scales",
+    "batch": "jobtemplates",
+    "events.k8s.io": "events",  # stored as the core group's
+    "extensions": "daemonsets deployments ingresses networkpolicies podsecuritypolicies replicasets scales",  # moved
+    "imagepolicy.k8s.io": "imagereviews",
+    "lifecycle.k8s.io": "evictions",
+    "policy": "evictions",
+    "testapigroup.apimachinery.k8s.io": "carps",
+}
+
+
+def plural(kind: str) -> str:
+    name = kind.lower()
+    if name in ("endpoints", "ephemeralcontainers"):
+        return name
+    if name.endswith("s"):
+        return f"{name}es"
+    return f"{name[:-1]}ies" if name.endswith("y") and name[-2] not in "aeiou" else f"{name}s"
+
+
+def test_the_committed_table_has_the_format_that_the_generator_writes() -> None:
+    assert TABLE.read_bytes() == format_table(json.loads(TABLE.read_bytes()))
+
+
+def test_every_kind_that_is_stored_is_served_somewhere() -> None:
+    """The table of kinds comes from Kubernetes' own modules: what a new version adds fails here."""
+    kinds = json.loads(TABLE.read_bytes())["kinds"]
+    named = {(api.rpartition("/")[0], plural(kind)) for api, kind in (name.split() for name in kinds)}
+    stored = {(group, name) for group, name in named if name not in NEVER_STORED.get(group, "").split()}
+    assert len(stored) > 70
+    assert [f"{group}/{name}" for group, name in sorted(stored) if served_as(name) != f"{group}/{name}"] == []
