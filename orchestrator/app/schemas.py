@@ -9,6 +9,7 @@ from typing import Any
 from pydantic import BaseModel
 from pydantic.json_schema import GenerateJsonSchema
 
+from orchestrator.core.backups import inspection  # noqa: F401 - defines documents
 from orchestrator.core.backups.catalog import BackupMetadata
 from orchestrator.core.inventory.fleet import FleetFile
 from orchestrator.core.inventory.schema import DIALECT, inventory_schema, naming
