@@ -1,0 +1,1 @@
+"""Parsers for etcd's files and responses: bbolt, snapshots, the WAL and the member API."""

@@ -6,10 +6,8 @@ or, if it is small, an inline page inside its parent's leaf. All numbers are lit
 
 Source: bbolt v1.4.3, internal/common/{page,meta,bucket,types}.go.
 
-Every offset is checked before it is followed, no bucket enters a page twice, and no two elements of a page share
-bytes. So hostile bytes end in ``CorruptError``, in time and memory at most proportional to the file.
-
-The meta pages of a bbolt file, which say where everything else is. See ``bbolt`` for the format.
+Every offset is checked before it is followed, no page is visited twice, and the elements of a page may not overlap.
+A hostile file therefore raises ``CorruptError``, in time and memory at most proportional to its size.
 """
 
 import struct
@@ -61,13 +59,13 @@ def read_meta(buffer: memoryview) -> Meta:
 
 def read_metas(buffer: memoryview) -> tuple[Meta | None, Meta | None]:
     """Return both metas, None for a damaged one."""
-    first = _meta_at(buffer, 0)
+    first = _parse_meta(buffer, 0)
     offsets = (first.page_size,) if first else _PAGE_SIZES
-    second = next((meta for offset in offsets if (meta := _meta_at(buffer, offset))), None)
+    second = next((meta for offset in offsets if (meta := _parse_meta(buffer, offset))), None)
     return first, second
 
 
-def _meta_at(buffer: memoryview, page_offset: int) -> Meta | None:
+def _parse_meta(buffer: memoryview, page_offset: int) -> Meta | None:
     start = page_offset + PAGE_HEADER.size
     raw = buffer[start : start + _META.size]
     if len(raw) < _META.size:
@@ -81,7 +79,7 @@ def _meta_at(buffer: memoryview, page_offset: int) -> Meta | None:
 
 
 def _fnv1a(data: memoryview) -> int:
-    """FNV-1a of 64 bits, as in Go's hash/fnv."""
+    """Return the 64-bit FNV-1a hash, as Go's hash/fnv computes it."""
     digest = 0xCBF29CE484222325
     for byte in data:
         digest = (digest ^ byte) * 0x100000001B3 & 0xFFFF_FFFF_FFFF_FFFF
@@ -93,19 +91,19 @@ LEAF_BYTES = _LEAF.size  # of an element's header
 _BRANCH = struct.Struct("<IIQ")  # position, key size, page id
 _BUCKET = struct.Struct("<QQ")  # root page id, sequence
 _BRANCH_PAGE, _LEAF_PAGE, _FREELIST_PAGE = 0x01, 0x02, 0x10
-_COUNT_ELSEWHERE = 0xFFFF  # a freelist with more ids than its header can count starts with their number
+_COUNT_OVERFLOW = 0xFFFF  # a freelist with more ids than its header can count starts with their number
 _BUCKET_FLAG = 0x01
 DEPTH_MAX = 32
-_BUCKETS_MAX = 64  # bounds the work on a hostile file; etcd 3.6 has 10
+_MAX_BUCKETS = 64  # bounds the work on a hostile file; etcd 3.6 has 10
 
 Entry = tuple[memoryview, memoryview]
 Place = tuple[int, int, int]
-"""Offsets of an entry in the buffer: start of its key, start of its value (directly after the key), end."""
+"""The offsets of an entry in the buffer: the start of its key, the start of its value, and its end."""
 
 
 @dataclass(frozen=True, slots=True)
 class Bucket:
-    """The root of a bucket's tree: a page of its own or, if the page id is 0, the page ``inline`` at ``offset``."""
+    """The root of a bucket's tree. If ``root`` is 0, the bucket is stored in ``inline``, at ``offset`` in the file."""
 
     name: bytes
     root: int
@@ -124,13 +122,16 @@ class Page(NamedTuple):
 
     @property
     def is_leaf(self) -> bool:
+        """Whether the page holds keys and values."""
         return bool(self.flags & _LEAF_PAGE)
 
     @property
     def is_branch(self) -> bool:
+        """Whether the page holds references to other pages."""
         return bool(self.flags & _BRANCH_PAGE)
 
     def corrupt(self, what: str) -> CorruptError:
+        """Return an error that names this page and its offset."""
         where = f"page {self.id} at byte {self.offset}" if self.id else "an inline page"
         return CorruptError(f"{where}: {what}")
 
@@ -143,10 +144,10 @@ class Pages:
     page_size: int
     count: int
 
-    def enter(self, page_id: int, entered: bytearray) -> Page:
-        """Return the page with its overflow and mark it in ``entered``, which has one byte per page.
+    def enter(self, page_id: int, visited: bytearray) -> Page:
+        """Return a page with its overflow pages, and mark them in ``visited``, which has one byte per page.
 
-        Raises ``CorruptError``, also if one of the pages was entered before.
+        Raises ``CorruptError`` if the page is invalid or was visited before.
         """
         offset = page_id * self.page_size
         if not 2 <= page_id < self.count:
@@ -155,11 +156,11 @@ class Pages:
         end = page_id + 1 + overflow
         if own_id != page_id or end > self.count:
             raise CorruptError(f"page {page_id} at byte {offset}: its header says id {own_id}, end {end}")
-        if entered[page_id] or (overflow and entered.find(1, page_id, end) >= 0):
+        if visited[page_id] or (overflow and visited.find(1, page_id, end) >= 0):
             raise CorruptError(f"page {page_id} at byte {offset}: reached a second time")
-        entered[page_id] = 1
+        visited[page_id] = 1
         if overflow:
-            entered[page_id:end] = b"\1" * (1 + overflow)
+            visited[page_id:end] = b"\1" * (1 + overflow)
         return Page(page_id, offset, self.buffer[offset : end * self.page_size], flags, count)
 
 
@@ -167,9 +168,10 @@ class Database:
     """The buckets of a bbolt file. ``buffer`` may be longer than the pages in use, never shorter."""
 
     def __init__(self, buffer: memoryview, skipped: list[str] | None = None) -> None:
-        """Read the meta page and the root. With ``skipped``, damaged pages below it are listed there and left out.
+        """Read the meta page and the root bucket.
 
-        Raises ``NoMetaError``, or ``CorruptError`` if the file is cut or damaged.
+        If a list is passed as ``skipped``, damaged pages are skipped and described in that list. Raises
+        ``NoMetaError``, or ``CorruptError`` if the file is truncated or damaged.
         """
         self.meta = read_meta(buffer)
         if len(buffer) < self.meta.size_bytes:
@@ -177,7 +179,7 @@ class Database:
         self.buffer, self._skipped = buffer, skipped
         self._pages = Pages(buffer, self.meta.page_size, self.meta.pages)
         self.buckets = {bucket.name: bucket for bucket in self._top_level()}
-        if len(self.buckets) > _BUCKETS_MAX:
+        if len(self.buckets) > _MAX_BUCKETS:
             raise CorruptError(f"{len(self.buckets)} buckets; etcd has about 10")
 
     def entries(self, name: bytes) -> Iterator[Entry]:
@@ -190,7 +192,7 @@ class Database:
             yield buffer[start:middle], buffer[middle:end]
 
     def places(self, name: bytes) -> Iterator[Place]:
-        """Yield the ``Place`` of every entry, in the order of ``entries``. Raises ``CorruptError``."""
+        """Yield the offsets of every entry, in key order. Raises ``CorruptError``."""
         for page in self.leaves(name):
             offset = page.offset
             for flags, start, middle, end in leaf_places(page):
@@ -212,12 +214,12 @@ class Database:
         if bucket.root == 0:
             yield inline_page(bucket)
             return
-        entered = bytearray(self.meta.pages)
+        visited = bytearray(self.meta.pages)
         pending = [(bucket.root, 0)]
         while pending:
             page_id, depth = pending.pop()
             try:
-                page = self._pages.enter(page_id, entered)
+                page = self._pages.enter(page_id, visited)
                 if not page.flags & _LEAF_PAGE:
                     pending += [(child, depth + 1) for _, _, child in branch_places(page, depth)][::-1]
                     continue
@@ -247,7 +249,7 @@ def read_freelist(page: Page) -> Iterator[int]:
         raise page.corrupt(f"flags {page.flags:#x}: not a freelist")
     ids = page.view[PAGE_HEADER.size :]
     skip, count = 0, page.elements
-    if count == _COUNT_ELSEWHERE:
+    if count == _COUNT_OVERFLOW:
         skip, count = 1, int.from_bytes(ids[:8], "little")
     if (skip + count) * 8 > len(ids):
         raise page.corrupt(f"a freelist of {count} ids does not fit into {len(page.view)} bytes")
@@ -266,8 +268,10 @@ def inline_page(bucket: Bucket) -> Page:
 
 
 def leaf_headers(page: Page) -> Iterator[tuple[int, ...]]:
-    """Yield (flags, position, key size, value size) of each element, as stored: `leaf_places` checks them. Raises
-    ``CorruptError`` if they do not fit on the page."""
+    """Yield the unchecked (flags, position, key size, value size) of each element of a leaf.
+
+    Raises ``CorruptError`` if the headers do not fit on the page.
+    """
     return _elements(page, _LEAF)
 
 
@@ -279,15 +283,17 @@ def _elements(page: Page, layout: struct.Struct) -> Iterator[tuple[int, ...]]:
 
 
 def branch_elements(page: Page, depth: int) -> Iterator[tuple[memoryview, int]]:
-    """Yield (first key, page id) of each child; ``depth`` is the page's own. Raises ``CorruptError``."""
+    """Yield (first key, page id) of each child of the page at ``depth``. Raises ``CorruptError``."""
     view = page.view
     for start, end, child in branch_places(page, depth):
         yield view[start:end], child
 
 
 def branch_places(page: Page, depth: int) -> Iterator[tuple[int, int, int]]:
-    """Yield (start of the first key, its end, page id) of each child, relative to the page. Raises
-    ``CorruptError``."""
+    """Yield (key start, key end, page id) of each child, with offsets relative to the page.
+
+    Raises ``CorruptError``.
+    """
     if not page.is_branch or depth >= DEPTH_MAX:
         raise page.corrupt(f"flags {page.flags:#x} at depth {depth} are neither branch nor leaf")
     limit, element, free = len(page.view), PAGE_HEADER.size, PAGE_HEADER.size + page.elements * _BRANCH.size
@@ -295,14 +301,14 @@ def branch_places(page: Page, depth: int) -> Iterator[tuple[int, int, int]]:
         start = element + position
         end = start + key_size
         if start != free or end > limit:
-            raise page.corrupt(_misplaced(element, start, end, free, limit))
+            raise page.corrupt(_describe_misplacement(element, start, end, free, limit))
         yield start, end, child
         element += _BRANCH.size
         free = end
 
 
 def leaf_key(page: Page, index: int) -> bytes:
-    """Return one key of a leaf that `leaf_places` accepts."""
+    """Return the key at ``index`` of a leaf that ``leaf_offsets`` has validated."""
     element = PAGE_HEADER.size + index * LEAF_BYTES
     _, position, size, _ = _LEAF.unpack_from(page.view, element)
     return bytes(page.view[element + position : element + position + size])
@@ -316,12 +322,13 @@ def leaf_elements(page: Page) -> Iterator[tuple[int, memoryview, memoryview]]:
 
 
 def leaf_places(page: Page) -> list[tuple[int, int, int, int]]:
-    """Return (flags, start of key, start of value, end) of each element, relative to its page.
+    """Return (flags, key start, value start, end) of each element, with offsets relative to the page.
 
-    Raises ``CorruptError``. An element's position counts from the element itself. bbolt writes keys and values back
-    to back, the first one directly after the last element (internal/common/inode.go, WriteInodeToPage). So both a
-    gap and an overlap mean damage: a wrong count leaves a gap, and with elements that share bytes a small file
-    could keep a reader busy forever.
+    A stored position is relative to the element's own header. bbolt writes keys and values back to back, directly
+    after the last header (internal/common/inode.go, WriteInodeToPage). A gap therefore means a wrong element count.
+    Overlapping elements are refused too, because a small file could use them to keep a reader busy forever.
+
+    Raises ``CorruptError``.
     """
     places: list[tuple[int, int, int, int]] = []
     add, limit = places.append, len(page.view)
@@ -331,14 +338,14 @@ def leaf_places(page: Page) -> list[tuple[int, int, int, int]]:
         middle = start + key_size
         end = middle + value_size
         if start != free or end > limit:
-            raise page.corrupt(_misplaced(element, start, end, free, limit))
+            raise page.corrupt(_describe_misplacement(element, start, end, free, limit))
         add((flags, start, middle, end))
         element += LEAF_BYTES
         free = end
     return places
 
 
-def _misplaced(element: int, start: int, end: int, free: int, limit: int) -> str:
+def _describe_misplacement(element: int, start: int, end: int, free: int, limit: int) -> str:
     if end > limit:
         return f"the element at byte {element} reaches {end - limit} bytes past the page"
     if start > free:

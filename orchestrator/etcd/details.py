@@ -1,4 +1,4 @@
-"""Figures of a snapshot that no plan depends on: what `etcdutl snapshot status` prints, and the other buckets.
+"""Statistics of a snapshot: what `etcdutl snapshot status` prints, and the effect of a revision bump.
 
 Source: etcd v3.6.14 etcdutl/snapshot/v3_snapshot.go (Status, unsafeBumpBucketsRevision), server/storage/schema
 ({auth,lease,meta}.go). authpb and leasepb are not parsed, because only the number of entries matters here.
@@ -12,11 +12,12 @@ from orchestrator.frozen import HashNumber
 
 
 class Details(BaseModel):
-    """Figures of a snapshot file.
+    """Statistics of a snapshot file.
 
-    ``status_hash`` is the hash of `snapshot status` over all buckets. It differs between members with the same
-    data, so it identifies a file and not its data. ``total_size_bytes`` is the size that `snapshot status` prints:
-    the file without its sha256.
+    Attributes:
+        status_hash: The hash that `snapshot status` computes over all buckets. Members with the same data have
+            different hashes, so it identifies the file and not its data.
+        total_size_bytes: The size that `snapshot status` prints, which excludes the sha256 trailer.
     """
 
     model_config = ConfigDict(frozen=True, extra="forbid", defer_build=True)
@@ -31,7 +32,7 @@ class Details(BaseModel):
 
 
 def read_details(database: bbolt.Database, keys: keyspace.Keyspace) -> Details:
-    """Read the details of a database; ``keys`` is its own keyspace. Raises ``CorruptError``."""
+    """Compute the statistics of a database, whose keyspace is ``keys``. Raises ``CorruptError``."""
     counts, digest = {}, 0
     for name in sorted(database.buckets):
         digest, entries = crc32c(name, digest), 0
@@ -55,8 +56,7 @@ def read_details(database: bbolt.Database, keys: keyspace.Keyspace) -> Details:
 
 
 class Bump(BaseModel):
-    """What a member shows after a restore with `--bump-revision amount --mark-compacted`; it is compacted at
-    ``revision``."""
+    """The revision and HashKV of a member that was restored with `--bump-revision AMOUNT --mark-compacted`."""
 
     model_config = ConfigDict(frozen=True, extra="forbid", defer_build=True)
 
@@ -66,16 +66,15 @@ class Bump(BaseModel):
 
 
 def bumped(keys: keyspace.Keyspace, amount: int) -> Bump:
-    """Compute what a member shows that was restored with `--bump-revision AMOUNT --mark-compacted`, after its start.
+    """Predict a member's revision and HashKV after a restore with `--bump-revision AMOUNT --mark-compacted`.
 
-    The restore adds one entry without key and value at the new revision and compacts up to it. What remains is that
-    entry and the newest revision of each live key. Checked against the answers of etcd 3.5.16 and 3.5.30. Raises
-    ``CorruptError``.
+    The restore adds an entry without key or value at the new revision, and compacts up to it. That entry and the
+    newest revision of each live key remain. This was checked against etcd 3.5.16 and 3.5.30. Raises ``CorruptError``.
     """
     revision, digest = keys.last_revision + amount, crc32c(keyspace.BUCKET)
     for start, end in keys.live_places():
         entry = keys.buffer[start:end]
-        if keyspace.user_key(entry[keyspace.REVISION_BYTES :]):  # supersedes the entry without a key of an older bump
+        if keyspace.user_key(entry[keyspace.REVISION_BYTES :]):  # compaction drops the empty entry of an older bump
             digest = crc32c(entry, digest)
     hash_kv = crc32c(revision.to_bytes(8, "big") + b"_" + bytes(8), digest)
     return Bump(amount=amount, revision=revision, hash_kv=hash_kv)

@@ -1,4 +1,4 @@
-"""Member ids and cluster ids: both follow from the peer URLs and the cluster token alone.
+"""Compute member ids and cluster ids, which depend only on the peer URLs and the cluster token.
 
 Ids are text, as in etcd's own output: lower-case hexadecimal without leading zeros.
 
@@ -24,12 +24,14 @@ def hex_id(number: int) -> str:
 
 
 def member_id(peer_urls: Iterable[str], token: str) -> str:
-    return hex_id(_first_8_bytes("".join(sorted(peer_urls)).encode() + token.encode()))
+    """Return the id that etcd derives from a member's peer URLs and the cluster token."""
+    return hex_id(_sha1_prefix("".join(sorted(peer_urls)).encode() + token.encode()))
 
 
 def cluster_id(member_ids: Iterable[str]) -> str:
+    """Return the id that etcd derives from the ids of a cluster's initial members."""
     numbers = sorted(int(member, 16) for member in member_ids)
-    return hex_id(_first_8_bytes(b"".join(number.to_bytes(8, "big") for number in numbers)))
+    return hex_id(_sha1_prefix(b"".join(number.to_bytes(8, "big") for number in numbers)))
 
 
 def predict_ids(initial_cluster: Mapping[str, Iterable[str]], token: str) -> ClusterIds:
@@ -43,14 +45,14 @@ def parse_initial_cluster(text: str) -> dict[str, tuple[str, ...]]:
 
     Raises ``ValueError`` if a part has no name or no URL.
     """
-    found: dict[str, tuple[str, ...]] = {}
+    peer_urls: dict[str, tuple[str, ...]] = {}
     for part in text.split(","):
         name, _, url = part.strip().partition("=")
         if not name or not url:
             raise ValueError(f"initial cluster {text!r}: {part!r} is not NAME=URL")
-        found[name] = (*found.get(name, ()), url)
-    return found
+        peer_urls[name] = (*peer_urls.get(name, ()), url)
+    return peer_urls
 
 
-def _first_8_bytes(data: bytes) -> int:
+def _sha1_prefix(data: bytes) -> int:
     return int.from_bytes(sha1(data, usedforsecurity=False).digest()[:8], "big")

@@ -1,4 +1,4 @@
-"""An index of every live key of a snapshot and the revision that wrote it, compact enough for a million keys.
+"""A compact index from each live key of a snapshot to the revision that wrote it.
 
 A dict of a million keys takes about 250 MB. Here the keys are stored end to end in one buffer, and a sorted table
 of hashes finds them: about 24 bytes per key plus the key itself.
@@ -18,7 +18,7 @@ ABSENT = 0
 
 
 class KeyIndex:
-    """Live keys with their revisions: fill it with ``add``, remove keys with ``take``, read the rest with ``left``."""
+    """The live keys of a snapshot with their revisions. All calls of ``add`` must precede the first ``pop``."""
 
     def __init__(self) -> None:
         self._keys = bytearray()
@@ -36,21 +36,21 @@ class KeyIndex:
         self._revisions.append(mod_revision)
 
     def take(self, user_key: bytes) -> int:
-        """Remove a key and return the revision that wrote it in the snapshot; ``ABSENT`` if it is not there."""
+        """Remove a key and return its revision, or ``ABSENT`` if the index does not have the key."""
         if self._table is None:
             self._table = self._sorted()
-        wanted = hash(user_key) & _HASH_MASK
-        place = bisect_left(self._table, wanted << _ORDINAL_BITS)
-        while place < len(self._table) and self._table[place] >> _ORDINAL_BITS == wanted:
-            ordinal = self._table[place] & _ORDINAL_MASK
+        key_hash = hash(user_key) & _HASH_MASK
+        position = bisect_left(self._table, key_hash << _ORDINAL_BITS)
+        while position < len(self._table) and self._table[position] >> _ORDINAL_BITS == key_hash:
+            ordinal = self._table[position] & _ORDINAL_MASK
             if self._key(ordinal) == user_key:
                 revision, self._revisions[ordinal] = self._revisions[ordinal], ABSENT
                 return revision
-            place += 1
+            position += 1
         return ABSENT
 
     def left(self) -> Iterator[bytes]:
-        """Yield the keys that were never taken, in the order in which they were added."""
+        """Yield the keys that were not removed, in the order in which they were added."""
         return (self._key(ordinal) for ordinal, revision in enumerate(self._revisions) if revision != ABSENT)
 
     def _sorted(self) -> array[int]:

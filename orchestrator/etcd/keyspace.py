@@ -1,4 +1,4 @@
-"""The bucket ``key``: every revision of every user key, and HashKV over them.
+"""Read the bucket ``key``, which holds every revision of every user key, and compute its HashKV.
 
 An entry's key is the revision: ``main`` (8 bytes, big-endian), ``_``, ``sub`` (8 bytes); an 18th byte ``t`` marks a
 tombstone. Its value is an mvccpb.KeyValue, whose field 1 is the user key.
@@ -27,7 +27,7 @@ REVISION_BYTES = 17
 _TOMBSTONE_BYTES = 18
 _SIZES = (REVISION_BYTES, _TOMBSTONE_BYTES)
 _USER_KEY, KEY_TAG = 1, 1 << 3 | wire.LENGTH_DELIMITED
-_SHORT_BYTES = 2 + 127  # a user key whose length takes one byte, with its tag: nearly all are so short
+_SHORT_BYTES = 2 + 127  # tag, length and a user key of up to 127 bytes, which covers nearly all keys
 _HEAD_BYTES = _TOMBSTONE_BYTES + _SHORT_BYTES
 _TOMBSTONE, _KEPT = 1, 2
 _REPORT_EVERY_PAGES = 256
@@ -38,12 +38,14 @@ _NO_LIMIT = b"\xff" * (_TOMBSTONE_BYTES + 1)  # greater than every revision
 
 @dataclass(frozen=True, slots=True)
 class Keyspace:
-    """The result of one pass over the bucket ``key``: the place and kind of every entry.
+    """The position and kind of every entry in the bucket ``key``.
 
-    ``starts`` and ``ends`` have the offsets of each entry in the buffer. Its value directly follows its key, and then
-    the next entry of its leaf. ``leaves`` has the number of entries up to the end of each leaf.
-    ``marks`` has one byte per entry: whether it is a tombstone, and whether it is the newest revision of a live user
-    key, which HashKV counts even if it is older than the compaction (etcd's ``Keep``).
+    Attributes:
+        starts: The offset of each entry in the buffer. The entries of one leaf page are contiguous.
+        ends: The offset of each entry's end.
+        leaves: For each leaf page, the number of entries up to its end.
+        marks: One byte per entry, which marks tombstones and the newest revision of each live key. HashKV includes
+            the newest revision even if it precedes the last compaction (etcd's ``Keep``).
     """
 
     buffer: memoryview
@@ -60,19 +62,22 @@ class Keyspace:
         return len(self.marks)
 
     def live_places(self) -> Iterator[tuple[int, int]]:
-        """Yield start and end of every live entry, oldest first."""
+        """Yield the start and end offset of every live entry, oldest first."""
         return compress(zip(self.starts, self.ends, strict=True), self.marks.translate(_IS_KEPT))
 
 
 def main_revision(entry_key: bytes | memoryview) -> int:
+    """Return the main revision that an entry's key encodes."""
     return int.from_bytes(entry_key[:8], "big")
 
 
 def user_key(value: memoryview) -> bytes:
-    """Return field 1 of an mvccpb.KeyValue; b"" for the empty value that a revision bump leaves. Raises
-    ``CorruptError``."""
-    if len(value) > 2 and value[0] == KEY_TAG and _SHORT_BYTES >= (end := value[1] + 2) <= len(value):
-        return value[2:end].tobytes()  # ten times faster than `wire`
+    """Return the key of an mvccpb.KeyValue, or b"" for the empty entry that a revision bump adds.
+
+    Raises ``CorruptError``.
+    """
+    if len(value) > 2 and value[0] == KEY_TAG and (end := value[1] + 2) <= min(_SHORT_BYTES, len(value)):
+        return value[2:end].tobytes()  # ten times faster than the general decoder
     return read_field(value, _USER_KEY)
 
 
@@ -92,24 +97,24 @@ def read_revision(key: memoryview) -> bytes:
 
 
 def survey(database: Database, up_to: int | None = None, report: ReportBytes | None = None) -> Keyspace:
-    """Find every entry and the newest revision of each user key; with ``up_to``, as of that revision.
+    """Locate every entry and the newest revision of each user key, ignoring revisions after ``up_to``.
 
-    Raises ``CorruptError``, also if an entry's key is not a revision or not greater than the previous one. The inner
-    loop takes most of the time of a command about a large file, so it does itself what is usual and right.
+    The inner loop dominates the run time of commands on large files, so it decodes the common case inline. Raises
+    ``CorruptError``, also if the revisions are invalid or not in ascending order.
     """
     newest: dict[int, int] = {}  # fingerprint of the user key -> ordinal of its newest revision
     starts, leaves, ends, tombstones = array("Q"), array("Q"), array("Q"), array("Q")
     previous, limit, ordinal = b"", _NO_LIMIT if up_to is None else (up_to + 1).to_bytes(8, "big"), 0
-    for page in _reported(database.leaves(BUCKET), report) if report else database.leaves(BUCKET):
+    for page in _with_progress(database.leaves(BUCKET), report) if report else database.leaves(BUCKET):
         _, offset, view, _, elements = page
         element, end, page_end = PAGE_HEADER.size, PAGE_HEADER.size + elements * LEAF_BYTES, len(view)
         for flags, position, size, value_bytes in leaf_headers(page):
             start, before = element + position, end
             end = start + size + value_bytes
-            head = view[start : start + _HEAD_BYTES].tobytes()  # one copy of everything that is read here
+            head = view[start : start + _HEAD_BYTES].tobytes()  # one copy that covers the revision and a short key
             revision = head[:size]
             if start != before or end > page_end or flags or size not in _SIZES or revision <= previous:
-                raise _misfit(page, revision, previous)
+                raise _leaf_error(page, revision, previous)
             if revision >= limit:
                 break
             if value_bytes > 2 and head[size] == KEY_TAG and 128 > (length := head[size + 1]) <= value_bytes - 2:
@@ -129,7 +134,7 @@ def survey(database: Database, up_to: int | None = None, report: ReportBytes | N
     return Keyspace(database.buffer, main_revision(previous), live_keys, starts, leaves, ends, marks)
 
 
-def _reported(pages: Iterator[Page], report: ReportBytes) -> Iterator[Page]:
+def _with_progress(pages: Iterator[Page], report: ReportBytes) -> Iterator[Page]:
     done_bytes = 0
     for number, page in enumerate(pages):
         if number % _REPORT_EVERY_PAGES == 0:
@@ -147,8 +152,8 @@ def _marks(entries: int, kept: Iterable[int], tombstones: Iterable[int]) -> byte
     return marks
 
 
-def _misfit(page: Page, revision: bytes, previous: bytes) -> CorruptError:
-    """What is wrong with a leaf: an element is misplaced, or its key is not a revision after the previous one."""
+def _leaf_error(page: Page, revision: bytes, previous: bytes) -> CorruptError:
+    """Return the error for a leaf that has a misplaced element or an out-of-order revision."""
     try:
         leaf_places(page)
     except CorruptError as error:
@@ -162,8 +167,10 @@ def hash_all(keyspace: Keyspace, digest: int) -> int:
 
 
 def _hash_without(keyspace: Keyspace, omitted: Iterator[int], digest: int) -> int:
-    """Extend a CRC-32C over all entries but these, which are in order. The entries of a leaf are contiguous, so what
-    is between two omitted ones takes one call."""
+    """Extend a CRC-32C over all entries except the ``omitted`` ordinals, which must ascend.
+
+    The entries of a leaf are contiguous, so each run between two omitted entries takes one call.
+    """
     buffer, starts, first = keyspace.buffer, keyspace.starts, 0
     omit = next(omitted, keyspace.entries)
     for after in keyspace.leaves:
@@ -177,24 +184,22 @@ def _hash_without(keyspace: Keyspace, omitted: Iterator[int], digest: int) -> in
 
 
 def hash_kv_at(database: Database, revision: int, compacted_revision: int) -> int:
-    """Return a member's HashKV answer at an earlier revision, which must not be below ``compacted_revision``."""
+    """Return the HashKV at an earlier revision, which must not be below ``compacted_revision``."""
     return hash_kv(survey(database, revision), compacted_revision)
 
 
 def hash_kv(keyspace: Keyspace, compacted_revision: int) -> int:
-    """Return the HashKV answer at its last revision of a member that holds exactly this keyspace.
+    """Return the unsigned 32-bit HashKV that a member with exactly this keyspace reports at its last revision.
 
-    ``compacted_revision`` is the member's: ``NEVER``, the snapshot's own, or a later one if the member was
-    compacted since. The hash is a CRC-32C over the bucket's name, then each entry's key and value. It omits what a
-    compaction at that revision removes: superseded entries up to it (none if no user key is alive), and a tombstone
-    exactly at it, which etcd before 3.5.16 removes and later versions keep.
-
-    Returns an unsigned 32-bit number.
+    ``compacted_revision`` is the member's last compaction, or ``NEVER``; it may be later than the snapshot's. The hash
+    is a CRC-32C over the bucket's name and each entry's key and value. It omits the superseded entries up to the
+    compaction, unless no key is live. It also omits a tombstone exactly at the compaction, which etcd removes before
+    3.5.16 and keeps since.
     """
-    return _hash_without(keyspace, _removed(keyspace, compacted_revision), crc32c(BUCKET))
+    return _hash_without(keyspace, _compacted_entries(keyspace, compacted_revision), crc32c(BUCKET))
 
 
-def _removed(keyspace: Keyspace, compacted_revision: int) -> Iterator[int]:
+def _compacted_entries(keyspace: Keyspace, compacted_revision: int) -> Iterator[int]:
     """Yield the ordinals of the entries that a compaction removes."""
     buffer, marks = keyspace.buffer, keyspace.marks
     any_kept = _KEPT in marks

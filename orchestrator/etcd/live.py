@@ -11,21 +11,22 @@ from orchestrator.etcd.keyspace import KEY_TAG
 _MAIN = struct.Struct(">Q")
 _VALUE, _TOMBSTONE = 5, b"t"
 _NUMBER = rb"[\x80-\xff]{0,9}+[\0-\x7f]"
-_UP_TO_VALUE = re.compile(rb"\x10%b\x18%b\x20%b\x2a([\x80-\xff]{0,4}+[\0-\x7f])" % (_NUMBER, _NUMBER, _NUMBER))
-"""create_revision, mod_revision and version, then the tag of the value and its length."""
+_VALUE_HEADER = re.compile(rb"\x10%b\x18%b\x20%b\x2a([\x80-\xff]{0,4}+[\0-\x7f])" % (_NUMBER, _NUMBER, _NUMBER))
+"""Matches create_revision, mod_revision and version, then the value's tag and length."""
 
 VALUE_WITHIN_BYTES = 1 + 5 + 3 * (1 + 10) + 1 + 5
-"""How far a value is at most from its key's length in a pair: two tags and lengths, and three numbers with tags."""
+"""An upper limit for the bytes before the value, apart from the key: two tags and lengths, and three tagged numbers."""
 
 
 class Consumer(Protocol):
-    """Receives the live keys of one pass, in the order of their revisions.
+    """Receives the live keys of a snapshot, in the order of their revisions."""
 
-    ``pair`` is the whole mvccpb.KeyValue. Finding the value in it takes longer than everything else, so consumers
-    that need the value call ``value_of``.
-    """
+    def add(self, user_key: bytes, pair: memoryview, mod_revision: int, /) -> object:
+        """Receive one key.
 
-    def add(self, user_key: bytes, pair: memoryview, mod_revision: int, /) -> object: ...
+        ``pair`` is the whole mvccpb.KeyValue. Extracting its value is slow, so only a consumer that needs the value
+        calls ``read_value``.
+        """
 
 
 def offer(keys: keyspace.Keyspace, *consumers: Consumer) -> None:
@@ -40,30 +41,30 @@ def offer(keys: keyspace.Keyspace, *consumers: Consumer) -> None:
 
 
 def value_of(pair: memoryview) -> bytes:
-    """Return field 5 of an mvccpb.KeyValue, several times faster than the general reader.
+    """Return the value of an mvccpb.KeyValue, several times faster than the general decoder.
 
     Raises ``CorruptError``.
     """
-    if found := _up_to_value(pair, 0, len(pair)):
-        return pair[found.end() : found.end() + _length(found[1])].tobytes()
+    if header := _match_value_header(pair, 0, len(pair)):
+        return pair[header.end() : header.end() + _length(header[1])].tobytes()
     return keyspace.read_field(pair, _VALUE)
 
 
 def check_values(keys: keyspace.Keyspace) -> None:
-    """Raise ``CorruptError`` if ``value_of`` raises it for any entry."""
+    """Raise ``CorruptError`` if the value of any entry cannot be read."""
     buffer = keys.buffer
     for start, end in zip(keys.starts, keys.ends, strict=True):
-        if not _up_to_value(buffer, start + keyspace.REVISION_BYTES, end):
+        if not _match_value_header(buffer, start + keyspace.REVISION_BYTES, end):
             pair = buffer[start + keyspace.REVISION_BYTES : end]
             value_of(pair[1:] if pair[:1] == _TOMBSTONE else pair)
 
 
-def _up_to_value(buffer: memoryview, start: int, end: int) -> re.Match[bytes] | None:
-    """Match what is between the key and the value of the pair at that place, if it is as usual and the value fits."""
+def _match_value_header(buffer: memoryview, start: int, end: int) -> re.Match[bytes] | None:
+    """Match the fields between a pair's key and its value; return None if the pair needs the general decoder."""
     if end - start < 2 or buffer[start] != KEY_TAG or (key_bytes := buffer[start + 1]) >= 0x80:
         return None
-    found = _UP_TO_VALUE.match(buffer, start + 2 + key_bytes, end)
-    return found if found and found.end() + _length(found[1]) <= end else None
+    header = _VALUE_HEADER.match(buffer, start + 2 + key_bytes, end)
+    return header if header and header.end() + _length(header[1]) <= end else None
 
 
 @lru_cache(maxsize=1 << 14)

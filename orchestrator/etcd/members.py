@@ -1,9 +1,9 @@
-"""Parsers for the JSON answers of a running member.
+"""Parsers for the JSON responses of a running member.
 
-The peer port answers without a quorum: ``GET /members`` (the cluster id is the header ``X-Etcd-Cluster-Id``), ``GET
-/members/hashkv`` with the body ``{"revision": R}``, ``GET /version``. The client port answers ``GET /health``, and
-through its gateway ``POST /v3/kv/range`` and ``POST /v3/maintenance/status``; the gateway writes numbers as strings
-and bytes as base64, and omits zeros.
+The peer port responds without a quorum to ``GET /members`` (the header ``X-Etcd-Cluster-Id`` has the cluster id),
+``GET /members/hashkv`` with the body ``{"revision": R}``, and ``GET /version``. The client port serves ``GET /health``.
+Its gRPC gateway serves ``POST /v3/kv/range`` and ``POST /v3/maintenance/status``; the gateway writes numbers as
+strings and bytes as base64, and omits zeros.
 
 Source: etcd v3.6.14 server/etcdserver/api/etcdhttp/{peer,health,version}.go, server/etcdserver/corrupt.go
 (hashKVHandler), api/etcdserverpb/rpc.proto.
@@ -31,7 +31,7 @@ _adapters: dict[object, TypeAdapter[Any]] = {}
 
 
 class AnswerError(ValueError):
-    """A member's answer does not have the expected form; the message says why and quotes its start."""
+    """A member's response is malformed. The message gives the reason and quotes the start of the response."""
 
 
 def _as_hex(number: object) -> str:
@@ -50,16 +50,16 @@ def _from_base64(text: object) -> bytes:
 HexId = Annotated[str, BeforeValidator(_as_hex)]
 Bytes = Annotated[bytes, BeforeValidator(_from_base64)]
 Many = Annotated[tuple[T, ...], Field(fail_fast=True, max_length=20_000)]
-"""Each item, and each error, takes a kilobyte."""
+"""A list of bounded length, because each item and each validation error takes about a kilobyte."""
 
 
-class _Answer(BaseModel):
-    """The base of all answers. Unknown fields are ignored, because later versions of etcd add some."""
+class _Response(BaseModel):
+    """The base of all responses. Unknown fields are ignored, because later versions of etcd add some."""
 
     model_config = ConfigDict(frozen=True, extra="ignore", populate_by_name=True, defer_build=True)
 
 
-class Member(_Answer):
+class Member(_Response):
     """A member of the cluster as its peers know it. ``name`` is empty until it has started once."""
 
     id: HexId
@@ -69,7 +69,7 @@ class Member(_Answer):
     is_learner: bool = Field(False, validation_alias="isLearner")
 
 
-class HashKv(_Answer):
+class HashKv(_Response):
     """The hash of a member's keyspace at ``revision``; a compacted revision of -1 means never."""
 
     revision: int = Field(validation_alias=AliasPath("header", "revision"), ge=1)
@@ -77,22 +77,26 @@ class HashKv(_Answer):
     hash_kv: int = Field(0, validation_alias="hash", ge=0, lt=1 << 32)
 
 
-class Versions(_Answer):
+class Versions(_Response):
     """The versions of a member and its cluster. ``cluster`` is "not_decided" until the cluster has a leader."""
 
     server: str = Field(validation_alias="etcdserver")
     cluster: str = Field("", validation_alias="etcdcluster")
 
 
-class Health(_Answer):
+class Health(_Response):
+    """The result of a member's health check."""
+
     healthy: bool = Field(validation_alias="health")
     reason: str = ""
 
 
-class Status(_Answer):
-    """The status of a member. ``leader`` is None without one.
+class Status(_Response):
+    """The status of a member.
 
-    ``errors`` are alarms, as protobuf texts, and `etcdserver: no leader`.
+    Attributes:
+        leader: The leader's id, or None if there is no leader.
+        errors: Alarms in protobuf's text format, and `etcdserver: no leader`.
     """
 
     cluster_id: HexId = Field(validation_alias=AliasPath("header", "cluster_id"))
@@ -105,14 +109,16 @@ class Status(_Answer):
     errors: Many[str] = ()
 
 
-class KeyValue(_Answer):
+class KeyValue(_Response):
+    """One key of a range response."""
+
     key: Bytes
     value: Bytes = b""
     create_revision: int = 0
     mod_revision: int = 0
 
 
-class Range(_Answer):
+class Range(_Response):
     """The keys of a range. ``count`` is the number of keys in the range; ``kvs`` may hold fewer because of a limit."""
 
     revision: int = Field(validation_alias=AliasPath("header", "revision"))
@@ -121,12 +127,12 @@ class Range(_Answer):
 
 
 def parse_members(body: str) -> tuple[Member, ...]:
-    """Parse the peer port's ``/members``. Raises ``AnswerError``, like all parsers here."""
+    """Parse the peer port's ``/members``. Raises ``ResponseError``, like all parsers here."""
     return _parse(Many[Member], "/members", body)
 
 
 def parse_hash_kv(body: str) -> HashKv:
-    """Parse the peer port's ``/members/hashkv``; a future or compacted revision is an ``AnswerError``."""
+    """Parse the peer port's ``/members/hashkv``; a future or compacted revision is a ``ResponseError``."""
     return _parse(HashKv, "/members/hashkv", body)
 
 
@@ -151,7 +157,7 @@ def parse_range(body: str) -> Range:
 
 
 def _adapter(kind: type[T]) -> TypeAdapter[T]:
-    """Build each parser once: that takes longer than a hundred answers."""
+    """Return the cached validator of a type. Building one takes longer than parsing a hundred responses."""
     if kind not in _adapters:
         _adapters[kind] = TypeAdapter(kind)
     return _adapters[kind]
@@ -163,7 +169,7 @@ def _parse(kind: type[T], path: str, body: str) -> T:
     except ValidationError as error:
         first = error.errors(include_url=False)[0]
         where = ".".join(str(part) for part in first["loc"])
-        said = f"{where}: {first['msg']}" if where else first["msg"]
+        reason = f"{where}: {first['msg']}" if where else first["msg"]
     except ValueError as error:
-        said = f"Invalid JSON: {error}"
-    raise AnswerError(f"etcd's answer on {path}: {said}; the answer begins with {body[:_SHOWN_CHARACTERS]!r}")
+        reason = f"Invalid JSON: {error}"
+    raise AnswerError(f"invalid response from etcd on {path}: {reason}; it begins with {body[:_SHOWN_CHARACTERS]!r}")

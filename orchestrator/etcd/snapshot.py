@@ -2,7 +2,7 @@
 
 The last 32 bytes are the sha256 of everything before them. The bbolt part ends on a multiple of 512 bytes, so the
 remainder of the size shows whether there is a trailer: 32 with it, 0 without (a copied ``member/snap/db``).
-`etcdutl snapshot status` does not check the hash; this reader refuses a file unless it is whole.
+`etcdutl snapshot status` does not check the hash; this reader refuses a file that is not intact.
 
 Source: etcd v3.6.14 server/etcdserver/api/v3rpc/maintenance.go (writes it), etcdutl/snapshot/v3_snapshot.go (reads
 it), server/storage/schema/{bucket,meta,membership,alarm}.go (the buckets).
@@ -30,7 +30,7 @@ _ALARMS = {1: "NOSPACE", 2: "CORRUPT"}
 
 
 class SnapshotFault(Enum):
-    """Why a snapshot is refused. Only ``UNHASHED`` can be overridden: such a file can be whole."""
+    """The reason for refusing a snapshot. Only ``UNHASHED`` can be overridden, because such a file may be intact."""
 
     EMPTY = "empty"
     FOREIGN = "foreign"  # not an etcd database
@@ -41,7 +41,7 @@ class SnapshotFault(Enum):
 
 
 class SnapshotError(RefusedError):
-    """The file is not a whole snapshot. The message does not name the file: the caller knows the path."""
+    """The file is not an intact snapshot. The caller adds the file's path to the message."""
 
     def __init__(self, fault: SnapshotFault, message: str, remedy: str = _SAVE_AGAIN) -> None:
         super().__init__(message)
@@ -54,7 +54,7 @@ class Digest:
 
     sha256: str
     body_bytes: int  # size without the trailer
-    hashed: bool  # the size shows that there is a trailer
+    hashed: bool  # the file's size implies a trailer
     intact: bool  # the trailer is the sha256 of the rest; False without a trailer
 
 
@@ -71,12 +71,13 @@ class SnapshotMember(_Model):
 
 
 class SnapshotFacts(_Model):
-    """Everything about a snapshot that a plan depends on.
+    """The properties of a snapshot that a plan depends on.
 
-    ``revision`` is what a member serves after the restore: the last entry's revision, or the compacted one if the
-    entries up to it are gone, never below 1. ``hash_kv`` is the member's answer for HashKV at that revision until
-    the member is compacted past ``compacted_revision``. If ``revision`` itself is compacted, the member must be
-    asked for revision 0, the current one.
+    Attributes:
+        revision: The revision that a member serves after the restore. It is that of the last entry, or the compacted
+            revision if that is higher, and at least 1.
+        hash_kv: The member's HashKV at ``revision``, until the member compacts past ``compacted_revision``. If
+            ``revision`` itself is compacted, request the hash at revision 0, which means the current one.
     """
 
     size_bytes: int
@@ -98,23 +99,23 @@ class SnapshotFacts(_Model):
     consistent_index: int | None
     alarms: tuple[str, ...]  # such as "NOSPACE on 8e9e05c52164694d"
     kube_system_uid: str | None = None  # distinguishes one Kubernetes cluster from another
-    newest_renewal_utc: str | None = None  # of a lease: about when the snapshot was taken
+    newest_renewal_utc: str | None = None  # the newest lease renewal, which approximates the snapshot's time
     secret_keys: tuple[str, ...] = ()  # `PROVIDER NAME` of each key that encrypts Secrets at rest
     api_servers: tuple[str, ...] = ()  # addresses of the API servers that used the cluster
     nodes: tuple[str, ...] = ()  # names of the Kubernetes Nodes
     auth_enabled: bool = False
-    stored_with: dict[str, tuple[str, ...]] = {}  # by resource: the keys of its objects; `identity` for plain ones
+    stored_with: dict[str, tuple[str, ...]] = {}  # encryption keys by resource; `identity` means unencrypted
     managed_by: tuple[str, ...] = ()  # `NAMESPACE/NAME` of the Cluster API clusters that own its Nodes
 
 
 def body_bytes(size_bytes: int) -> int:
-    """Return the size without the trailer, if the size shows that there is one."""
+    """Return a file's size without its sha256 trailer, if it has one."""
     return size_bytes - _TRAILER_BYTES * (size_bytes % _BLOCK_BYTES == _TRAILER_BYTES)
 
 
 @dataclass(frozen=True, slots=True)
 class Reading:
-    """A whole file: its facts, and the parsed database for callers that need more."""
+    """An intact snapshot: its facts, its database and its keyspace."""
 
     facts: SnapshotFacts
     database: bbolt.Database
@@ -122,10 +123,7 @@ class Reading:
 
 
 def digest(buffer: memoryview, progress: keyspace.ReportBytes | None = None) -> Digest:
-    """Read the file once and hash it; ``progress`` receives the number of bytes read so far.
-
-    Never raises: the caller decides what the result means.
-    """
+    """Hash the file in one pass. ``progress`` receives the number of bytes read so far."""
     body = body_bytes(len(buffer))
     hashed = body < len(buffer)
     running = hashlib.sha256()
@@ -145,19 +143,20 @@ def read_snapshot(
     allow_unhashed: bool = False,
     hashed_by: Callable[[], Digest] | None = None,
 ) -> Reading:
-    """Prove that the file is whole and read it; every live key is passed to the consumers.
+    """Verify the file, read it, and pass every live key to the consumers.
 
-    ``buffer`` should be a read-only ``mmap``: only keys and metadata are copied out of it. ``hashed_by`` returns
-    the digest of the buffer if the caller computes it in parallel; it is called after the rest is read. Raises
-    ``SnapshotError``; then what the consumers received is worthless.
+    ``buffer`` should be a read-only ``mmap``; only keys and metadata are copied out of it. A caller that hashes the
+    file in parallel passes ``hashed_by``, which is called after parsing and returns the digest.
+
+    Raises ``SnapshotError``, in which case the consumers' results must be discarded.
     """
     refuse_strange_size(buffer)
     try:
-        found: Reading | SnapshotError = read_body(buffer[: body_bytes(len(buffer))], *consumers)
+        result: Reading | SnapshotError = read_body(buffer[: body_bytes(len(buffer))], *consumers)
     except CorruptError as error:
-        found = SnapshotError(SnapshotFault.CORRUPT, f"the file is corrupt: {error}")
+        result = SnapshotError(SnapshotFault.CORRUPT, f"the file is corrupt: {error}")
     except SnapshotError as error:
-        found = error
+        result = error
     file = hashed_by() if hashed_by else digest(buffer)
     if file.hashed and not file.intact:
         raise SnapshotError(SnapshotFault.ALTERED, "the file was altered: it does not match the sha256 at its end")
@@ -167,14 +166,14 @@ def read_snapshot(
             "the file has no sha256 at its end and cannot be proven intact; it looks like a copied member/snap/db",
             "take a file saved with `etcdctl snapshot save`, or add `--override unhashed`",
         )
-    if isinstance(found, SnapshotError):
-        raise found
-    whole = {"size_bytes": len(buffer), "sha256": file.sha256, "hashed": file.hashed}
-    return replace(found, facts=found.facts.model_copy(update=whole))
+    if isinstance(result, SnapshotError):
+        raise result
+    file_facts = {"size_bytes": len(buffer), "sha256": file.sha256, "hashed": file.hashed}
+    return replace(result, facts=result.facts.model_copy(update=file_facts))
 
 
 def refuse_strange_size(buffer: memoryview) -> None:
-    """Raise ``SnapshotError`` if size and meta pages alone show that this is not a whole snapshot."""
+    """Raise ``SnapshotError`` if the size and the meta pages show that the file is not a complete snapshot."""
     size = len(buffer)
     if size == 0:
         raise SnapshotError(SnapshotFault.EMPTY, "the file is empty")
@@ -194,9 +193,9 @@ def refuse_strange_size(buffer: memoryview) -> None:
 
 
 def read_body(body: memoryview, *consumers: live.Consumer) -> Reading:
-    """Read a file without its trailer; ``read_snapshot`` fills in size, sha256 and trailer.
+    """Read a file without its trailer. ``read_snapshot`` fills in the size, the sha256 and ``hashed``.
 
-    Raises ``CorruptError``, or ``SnapshotError`` if it is a bbolt file of another program.
+    Raises ``CorruptError``, or ``SnapshotError`` for a bbolt file that etcd did not write.
     """
     database = bbolt.Database(body)
     if keyspace.BUCKET not in database.buckets or b"meta" not in database.buckets:
@@ -245,8 +244,8 @@ def _text(value: bytes | None) -> str | None:
 
 def _downgrade(value: bytes | None) -> str | None:
     try:
-        found: Any = json.loads(value or b"{}")
-        return str(found["target-version"]) if found.get("enabled") else None
+        downgrade: Any = json.loads(value or b"{}")
+        return str(downgrade["target-version"]) if downgrade.get("enabled") else None
     except (ValueError, KeyError, AttributeError, RecursionError):
         return None
 

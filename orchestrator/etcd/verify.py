@@ -1,7 +1,7 @@
-"""Verification of a snapshot file: every fault, each with its place.
+"""Verify a snapshot file, and report every fault with its position.
 
-`read_snapshot` refuses a file at the first fault. Here every reachable page is read, damage is recorded and
-skipped, and what is still readable is counted: this is what an operator with only one file needs to know.
+`read_snapshot` refuses a file at the first fault. This module reads every reachable page, records and skips damage,
+and counts what is still readable. An operator who has only one file needs that information.
 
 Source: bbolt v1.4.3 tx_check.go (what its own check examines), node.go (rebalance); etcd v3.6.14
 server/storage/mvcc/revision.go.
@@ -18,7 +18,7 @@ from orchestrator.etcd.bbolt import Bucket, CorruptError, Meta, Page, read_metas
 from orchestrator.etcd.snapshot import Digest, SnapshotError, body_bytes, digest, read_body, refuse_strange_size
 
 DESCRIBED_MAX = 20
-"""How many damages are described in words; the others are only counted."""
+"""The number of faults that are described; the others are only counted."""
 _LARGEST_KEY = b"\xff" * 64
 _STEP_BYTES = 4 << 20
 
@@ -32,10 +32,12 @@ class Trailer(Enum):
 
 
 class Verification(BaseModel):
-    """The verdict. ``damages`` holds the first ``DESCRIBED_MAX`` ones, ``damage_count`` counts all.
+    """The result of verifying a snapshot.
 
-    ``pages_read`` of ``pages`` were reached from the root; the others are free or lost. ``readable_entries`` counts
-    revisions of keys; ``readable_revision`` is the newest of them.
+    Attributes:
+        pages_read: The number of pages that are reachable from the root. The others are free or lost.
+        damages: Descriptions of the first faults; ``damage_count`` counts all of them.
+        readable_entries: The number of readable revisions of keys; ``readable_revision`` is the newest.
     """
 
     model_config = ConfigDict(frozen=True, extra="forbid", defer_build=True)
@@ -54,12 +56,12 @@ class Verification(BaseModel):
     @computed_field  # type: ignore[prop-decorator]
     @property
     def is_whole(self) -> bool:
-        """True if every page is sound and the sha256 matches."""
+        """Whether every page is valid and the sha256 matches."""
         return not self.damage_count and self.trailer is Trailer.FITS
 
 
-class Progress:
-    """Progress in bytes over both passes, the hash and the walk."""
+class _ProgressThrottle:
+    """Reports progress in bytes, at most once every few megabytes."""
 
     def __init__(self, report: keyspace.ReportBytes | None) -> None:
         self._report, self._reported = report, 0
@@ -83,13 +85,17 @@ class _Damages:
 
 @dataclass(slots=True)
 class _Walk:
-    """One pass over all pages. ``entered`` marks those that any bucket has reached. ``sound`` is the bucket `key`, if
-    nothing is wrong with its entries: then only its tree needs a look."""
+    """One pass over all pages.
 
-    sound: keyspace.Keyspace | None
+    Attributes:
+        valid_keys: The keyspace, if all its entries were read without error. Then only its tree is left to check.
+        entered: One byte per page, set when a bucket reaches the page.
+    """
+
+    valid_keys: keyspace.Keyspace | None
     pages: bbolt.Pages
     damages: _Damages
-    progress: Progress
+    progress: _ProgressThrottle
     hashed_bytes: int
     entered: bytearray = field(init=False)
     entries: int = 0
@@ -101,28 +107,28 @@ class _Walk:
 
     def buckets(self, root: int) -> dict[bytes, Bucket]:
         """Return the top-level buckets that can be read."""
-        found: dict[bytes, Bucket] = {}
+        buckets: dict[bytes, Bucket] = {}
         for page, low, high in self.leaves(Bucket(b"", root, memoryview(b""))):
-            self.in_order(page, low, high, b"")
+            self.check_order(page, low, high, b"")
             try:
                 for bucket in bbolt.top_level_buckets(page):
-                    found[bucket.name] = bucket
+                    buckets[bucket.name] = bucket
             except CorruptError as error:
                 self.damages.add(f"the root bucket: {error}")
-        return found
+        return buckets
 
     def read(self, bucket: Bucket) -> None:
         """Read every leaf of one bucket, and every revision in the bucket ``key``."""
-        last, sound = b"", self.sound if bucket.name == keyspace.BUCKET else None
+        last, valid_keys = b"", self.valid_keys if bucket.name == keyspace.BUCKET else None
         for page, low, high in self.leaves(bucket):
-            if sound and page.elements:
+            if valid_keys and page.elements:
                 if low <= bbolt.leaf_key(page, 0) and bbolt.leaf_key(page, page.elements - 1) <= high:
                     continue
             elif bucket.name == keyspace.BUCKET:
                 self._revisions(page)
-            last = self.in_order(page, low, high, last)
-        if sound:
-            self.entries, self.revision = sound.entries, sound.last_revision
+            last = self.check_order(page, low, high, last)
+        if valid_keys:
+            self.entries, self.revision = valid_keys.entries, valid_keys.last_revision
 
     def leaves(self, bucket: Bucket) -> Iterator[tuple[Page, bytes, bytes]]:
         """Yield leaf pages from left to right, each with the bounds that the pages above set for its keys."""
@@ -144,18 +150,18 @@ class _Walk:
                         raise page.corrupt("an empty leaf: bbolt removes these")
                     yield page, low, high
                 else:
-                    pending.extend(reversed(list(_bounded(page, depth, low, high))))
+                    pending.extend(reversed(list(_children_with_bounds(page, depth, low, high))))
             except CorruptError as error:
                 self.damages.add(_in_bucket(bucket, error))
 
-    def in_order(self, page: Page, low: bytes, high: bytes, last: bytes) -> bytes:
+    def check_order(self, page: Page, low: bytes, high: bytes, last: bytes) -> bytes:
         """Check that keys ascend within a bucket and stay within the bounds above; return the page's last key."""
         try:
             for _, key, _ in bbolt.leaf_elements(page):
-                mine = bytes(key[: len(_LARGEST_KEY)])
-                if not max(low, last) <= mine <= high or (mine == last and len(key) < len(_LARGEST_KEY)):
-                    raise page.corrupt(f"key {mine.hex()} is out of order")
-                last = mine
+                current = bytes(key[: len(_LARGEST_KEY)])
+                if not max(low, last) <= current <= high or (current == last and len(key) < len(_LARGEST_KEY)):
+                    raise page.corrupt(f"key {current.hex()} is out of order")
+                last = current
         except CorruptError as error:
             self.damages.add(error)
         return last
@@ -175,12 +181,12 @@ class _Walk:
 def verify(
     buffer: memoryview, report: keyspace.ReportBytes | None = None, hashed_by: Callable[[], Digest] | None = None
 ) -> Verification:
-    """Read the whole file twice, for its sha256 and page by page. Never raises, whatever the bytes.
+    """Hash the file and check every page. No content makes this raise an error.
 
-    ``buffer`` should be a read-only ``mmap``. ``report`` receives the bytes read so far; the total is twice the
-    file's size. ``hashed_by`` returns the digest if the caller computes it in parallel, and reports that half.
+    ``buffer`` should be a read-only ``mmap``. ``report`` receives the bytes read so far, which add up to twice the
+    file's size. A caller that hashes the file in parallel passes ``hashed_by``, and reports that half itself.
     """
-    progress, damages, body = Progress(report), _Damages(), buffer[: body_bytes(len(buffer))]
+    progress, damages, body = _ProgressThrottle(report), _Damages(), buffer[: body_bytes(len(buffer))]
     strict = _read_strictly(body)
     file = hashed_by() if hashed_by else digest(buffer, progress)
     try:
@@ -205,7 +211,7 @@ def verify(
 
 
 def _read_strictly(body: memoryview) -> keyspace.Keyspace | CorruptError | SnapshotError:
-    """Read the file as `read_snapshot` does, and every value."""
+    """Read the file as `read_snapshot` does, then every value. Return the keyspace, or the first error."""
     try:
         keys = read_body(body).keys
         live.check_values(keys)
@@ -218,36 +224,35 @@ def _walk(
     body: memoryview,
     strict: keyspace.Keyspace | CorruptError | SnapshotError,
     damages: _Damages,
-    progress: Progress,
+    progress: _ProgressThrottle,
     *,
     hashed: bool,
 ) -> _Walk | None:
-    """Read what can be reached; None if no meta page shows where to start."""
+    """Read all reachable pages. Return None if the file has no valid meta page."""
     metas = read_metas(body)
     valid = [meta for meta in metas if meta]
     if not valid:
-        return None  # `refuse_strange_size` has reported it
-    meta = max(valid, key=lambda it: it.transaction)
-    for number, found in enumerate(metas):
-        if found is None:
+        return None  # `check_size` has reported this
+    meta = max(valid, key=lambda meta: meta.transaction)
+    for number, candidate in enumerate(metas):
+        if candidate is None:
             damages.add(f"meta page {number} at byte {number * meta.page_size}: invalid meta page, or wrong checksum")
     if hashed and len(body) > meta.size_bytes:
         damages.add(f"{len(body) - meta.size_bytes} bytes after the last page: a snapshot has none")
     count = min(meta.pages, len(body) // meta.page_size)
-    sound = strict if isinstance(strict, keyspace.Keyspace) else None
-    walk = _Walk(sound, bbolt.Pages(body, meta.page_size, count), damages, progress, len(body))
+    valid_keys = strict if isinstance(strict, keyspace.Keyspace) else None
+    walk = _Walk(valid_keys, bbolt.Pages(body, meta.page_size, count), damages, progress, len(body))
     for bucket in walk.buckets(meta.root).values():
         walk.read(bucket)
     if not damages.count:
         _check_free(walk, meta, damages)
-    if not damages.count and not sound:
+    if not damages.count and not valid_keys:
         damages.add(strict)
     return walk
 
 
 def _check_free(walk: _Walk, meta: Meta, damages: _Damages) -> None:
-    """Check that each page is either in use or free, if the file lists its free pages. etcd's own files have no
-    such list."""
+    """Check that each page is either in use or free, if the file has a freelist. etcd's own files have none."""
     if meta.freelist is None:
         return
     try:
@@ -262,7 +267,7 @@ def _check_free(walk: _Walk, meta: Meta, damages: _Damages) -> None:
             damages.add(f"page {page_id} at byte {page_id * walk.pages.page_size}: {state}")
 
 
-def _bounded(page: Page, depth: int, low: bytes, high: bytes) -> Iterator[tuple[int, int, bytes, bytes]]:
+def _children_with_bounds(page: Page, depth: int, low: bytes, high: bytes) -> Iterator[tuple[int, int, bytes, bytes]]:
     """Yield (page id, depth, low, high) of each child: its keys range from its own first key up to the next child's."""
     children = [(bytes(key[: len(_LARGEST_KEY)]), child) for key, child in bbolt.branch_elements(page, depth)]
     keys = [key for key, _ in children]

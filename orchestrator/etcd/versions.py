@@ -1,4 +1,4 @@
-"""Versions of etcd as texts: what members, tools and images call them. Pure."""
+"""Parse and compare the versions that etcd's members, tools and images report."""
 
 from __future__ import annotations
 
@@ -8,36 +8,39 @@ Minor = tuple[int, int]
 
 
 def parts(text: str) -> tuple[int, int, int] | None:
-    """`v3.5.1`, `3.5.1-0`, `3.6.0-rc.0` -> (3, 5, 1), ...; None if the text does not begin with a version."""
-    found = re.match(r"v?(\d{1,9})\.(\d{1,9})(?:\.(\d{1,9}))?", text)
-    return (int(found[1]), int(found[2]), int(found[3] or 0)) if found else None
+    """Parse a leading version, such as `v3.5.1` or `3.6.0-rc.0`, into three numbers. Return None if there is none."""
+    match = re.match(r"v?(\d{1,9})\.(\d{1,9})(?:\.(\d{1,9}))?", text)
+    return (int(match[1]), int(match[2]), int(match[3] or 0)) if match else None
 
 
 def minor(text: str) -> Minor | None:
-    """`3.5.16` -> (3, 5); None if the text does not begin with a version."""
-    found = parts(text)
-    return found and found[:2]
+    """Return the major and minor number of a leading version, or None if there is none."""
+    version = parts(text)
+    return version and version[:2]
 
 
 def dotted(version: tuple[int, ...]) -> str:
-    """(3, 5) -> `3.5`."""
+    """Format a version with dots, such as `3.5`."""
     return ".".join(map(str, version))
 
 
 def of_image(image: str) -> str:
-    """`registry:5000/etcd:3.6.4-0@sha256:...` -> `3.6.4`; empty if the tag is not a version."""
+    """Return the version in an image's tag, such as `3.6.4` for `etcd:3.6.4-0`; empty if the tag is not a version."""
     name = image.partition("@")[0].rpartition("/")[2]
-    found = parts(name.partition(":")[2])
-    return dotted(found) if found else ""
+    version = parts(name.partition(":")[2])
+    return dotted(version) if version else ""
 
 
-def written_by(*told: str | None) -> Minor | None:
-    """The newest of the versions that a database names: the cluster's, and from 3.6 on its own. None without any."""
-    return max((found for text in told if text and (found := minor(text))), default=None)
+def written_by(*recorded: str | None) -> Minor | None:
+    """Return the newest of the versions that a database records, or None if it records none.
+
+    A database records the cluster version and, from etcd 3.6 on, its storage version.
+    """
+    return max((version for text in recorded if text and (version := minor(text))), default=None)
 
 
 def why_not_started(server: Minor, written: Minor | None, downgrade_to: Minor | None) -> str:
-    """Why etcd ends at once with a restored database; empty if it serves it.
+    """Return the reason why etcd would exit at startup with a restored database, or "" if it would start.
 
     etcd 3.6 and later compare the database's versions with their own (server/storage/schema/schema.go, Validate;
     etcdserver/version/downgrade.go, MustDetectDowngrade). Older ones know only the downgrade (etcd 3.5,
@@ -51,6 +54,9 @@ def why_not_started(server: Minor, written: Minor | None, downgrade_to: Minor | 
 
 
 def restores_for(tool: Minor, server: Minor) -> bool:
-    """Whether a member that this tool restored finds the others. etcd 3.6 and later read the members from the
-    database, where etcdctl 3.4 leaves the old ones (etcd 3.4, clientv3/snapshot/v3_snapshot.go)."""
+    """Return whether a member that this version of the restore tool created can find its peers.
+
+    etcd 3.6 and later read the members from the database, where etcdctl 3.4 leaves the old ones (etcd 3.4,
+    clientv3/snapshot/v3_snapshot.go).
+    """
     return tool >= (3, 5) or server < (3, 6)

@@ -1,12 +1,13 @@
-"""The end of etcd's write-ahead log (WAL): the newest entry, and a record that makes a copy of the log commit it.
+"""Read the end of etcd's write-ahead log (WAL), and build a record that marks its newest entry as committed.
 
-A member writes an entry to its log, and answers the leader; only with a later write does it note that a quorum has it.
-After a crash the last acknowledged writes may thus be in a log that does not call them committed, and an etcd that is
-forced to go on alone would discard them.
+A member writes an entry to its WAL and acknowledges it to the leader. Only a later write records that a quorum has
+the entry. After a crash, the last acknowledged writes may therefore not be marked as committed, and
+`--force-new-cluster` would discard them.
 
-Source: etcd 3.5 server/storage/wal (wal.go, encoder.go, decoder.go), walpb/record.proto; raft/raftpb/raft.proto. A
-file is a row of frames: the length as 64 bits (little-endian; the top byte has the padding to a multiple of 8), a
-record, the padding. Zeros follow, because files are allocated in advance.
+A WAL file is a sequence of frames: a 64-bit little-endian length whose top byte holds the padding, a record, and the
+padding to a multiple of 8 bytes. Zeros follow the last frame, because files are preallocated.
+
+Source: etcd 3.5 server/storage/wal (wal.go, encoder.go, decoder.go), walpb/record.proto; raft/raftpb/raft.proto.
 """
 
 from __future__ import annotations
@@ -21,25 +22,29 @@ from crc32c import crc32c
 from orchestrator.etcd.wire import WireError, integer, nested
 
 _FRAME_BYTES = 8
-_RECORD_BYTES_MAX = 32 << 20
-"""A greater length is that of a torn frame: etcd takes requests of 1.5 MiB, and advises against more than 10."""
-_TORN_BYTES_MAX = 4096
+_MAX_RECORD_BYTES = 32 << 20
+"""A greater length means a torn frame: etcd accepts requests of 1.5 MiB, and advises against more than 10 MiB."""
+_MAX_TORN_BYTES = 4096
 """A disk may have written the page after a torn one."""
 _METADATA, _ENTRY, _STATE, _CRC = 1, 2, 3, 4
 _NAME = re.compile(r"[0-9a-f]{16}-([0-9a-f]{16})\.wal")
 
 
 class WalError(ValueError):
-    """This is not the last file of a log, or its beginning is damaged."""
+    """The file is not the last segment of a WAL, or its beginning is damaged."""
 
 
 @dataclass(frozen=True, slots=True)
 class LogEnd:
-    """``term`` and ``index`` are of the newest entry, ``committed`` is the newest index that the log calls committed.
+    """The state at the end of a WAL.
 
-    ``cluster_id`` distinguishes histories. ``offset`` is where the next record goes, ``crc`` the checksum of all before
-    it, ``state_term`` and ``vote`` the member's last state. ``is_damaged`` says that records follow one that cannot be
-    read; a torn last record does not count.
+    Attributes:
+        term: The term of the newest entry; ``index`` is its index.
+        committed: The newest index that is marked as committed.
+        cluster_id: Distinguishes the histories before and after a restore.
+        offset: Where the next record would be written; ``crc`` is the checksum of all records before it.
+        state_term: The term of the member's last hard state; ``vote`` is its vote.
+        is_damaged: Whether records follow an unreadable one. A torn last record does not count.
     """
 
     term: int = 0
@@ -54,15 +59,17 @@ class LogEnd:
 
 
 def read_log_end(name: str, pieces: Iterable[bytes]) -> LogEnd:
-    """Read the last file of a log, up to the first record that is torn or damaged, as etcd's own repair does. Raises
-    WalError."""
-    found = _NAME.fullmatch(name)
-    if not found:
+    """Read a WAL's last segment up to the first torn or damaged record, as etcd's own repair does.
+
+    Raises ``WalError``.
+    """
+    match = _NAME.fullmatch(name)
+    if not match:
         raise WalError(f"{name!r} is not a file of a write-ahead log")
-    end = LogEnd(index=int(found[1], 16) - 1)
+    end = LogEnd(index=int(match[1], 16) - 1)
     unread, pieces = bytearray(), iter(pieces)
     for record, frame_bytes in _records(pieces, unread):
-        if (following := _after(end, record, frame_bytes)) is None:
+        if (following := _advance(end, record, frame_bytes)) is None:
             break
         end = following
     end = replace(end, is_damaged=_has_more(unread, pieces))
@@ -74,7 +81,7 @@ def read_log_end(name: str, pieces: Iterable[bytes]) -> LogEnd:
 def _has_more(unread: bytearray, pieces: Iterable[bytes]) -> bool:
     """Return whether the log goes on far beyond the first bad frame. A crash tears only the last write."""
     length = int.from_bytes(unread[:7], "little")
-    skip_bytes = _FRAME_BYTES + (length if length <= _RECORD_BYTES_MAX else 0) + _TORN_BYTES_MAX
+    skip_bytes = _FRAME_BYTES + (length if length <= _MAX_RECORD_BYTES else 0) + _MAX_TORN_BYTES
     for piece in chain((unread,), pieces):
         if bytes(piece[skip_bytes:]).strip(b"\0"):
             return True
@@ -89,7 +96,7 @@ def _records(pieces: Iterable[bytes], unread: bytearray) -> Iterator[tuple[memor
         while len(unread) >= _FRAME_BYTES:
             length, top = int.from_bytes(unread[:7], "little"), unread[7]
             frame_bytes = _FRAME_BYTES + length + (top & 7 if top & 0x80 else 0)
-            if not 0 < length <= _RECORD_BYTES_MAX:
+            if not 0 < length <= _MAX_RECORD_BYTES:
                 return
             if frame_bytes > len(unread):
                 break
@@ -97,12 +104,12 @@ def _records(pieces: Iterable[bytes], unread: bytearray) -> Iterator[tuple[memor
             del unread[:frame_bytes]
 
 
-def _after(end: LogEnd, record: memoryview, frame_bytes: int) -> LogEnd | None:
-    """The end of the log with one more record; None if that is damaged."""
+def _advance(end: LogEnd, record: memoryview, frame_bytes: int) -> LogEnd | None:
+    """Return the state after one more record, or None if the record is damaged."""
     try:
-        kind, told, data = integer(record, 1), integer(record, 2), nested(record, 3)
-        crc = told if kind == _CRC else crc32c(data, end.crc)
-        if crc != told:
+        kind, stored_crc, data = integer(record, 1), integer(record, 2), nested(record, 3)
+        crc = stored_crc if kind == _CRC else crc32c(data, end.crc)
+        if crc != stored_crc:
             return None
         end = replace(end, offset=end.offset + frame_bytes, crc=crc)
         if kind == _METADATA:
@@ -117,7 +124,7 @@ def _after(end: LogEnd, record: memoryview, frame_bytes: int) -> LogEnd | None:
 
 
 def commit_newest(end: LogEnd) -> bytes:
-    """Make the frame that goes to ``offset`` and calls every entry committed; empty if that is so already."""
+    """Return the frame that marks every entry as committed when written at ``offset``; empty if none is needed."""
     if end.committed >= end.index:
         return b""
     state = b"\x08" + _varint(end.state_term) + b"\x10" + _varint(end.vote) + b"\x18" + _varint(end.index)

@@ -11,7 +11,7 @@ Value = int | memoryview
 
 VARINT, FIXED64, LENGTH_DELIMITED, FIXED32 = 0, 1, 2, 5
 _FIXED_SIZES = {FIXED64: 8, FIXED32: 4}
-_VARINT_BYTES_MAX = 10
+_MAX_VARINT_BYTES = 10
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 
 
@@ -49,7 +49,7 @@ def fields(message: memoryview) -> Iterator[tuple[int, Value]]:
 def varint(message: memoryview, position: int) -> tuple[int, int]:
     """Return the base-128 number at a position, and the position after it. Raises ``WireError``."""
     value = 0
-    for index, byte in enumerate(message[position : position + _VARINT_BYTES_MAX]):
+    for index, byte in enumerate(message[position : position + _MAX_VARINT_BYTES]):
         value |= (byte & 0x7F) << 7 * index
         if byte < 0x80:
             return value & 0xFFFF_FFFF_FFFF_FFFF, position + index + 1
@@ -57,12 +57,12 @@ def varint(message: memoryview, position: int) -> tuple[int, int]:
 
 
 def nested(message: memoryview, number: int) -> memoryview:
-    """Return the last field of that number that has a length (the last one wins); empty if there is none."""
-    found = memoryview(b"")
+    """Return the last length-delimited field with this number; empty if there is none."""
+    last = memoryview(b"")
     for field, value in fields(message):
         if field == number and isinstance(value, memoryview):
-            found = value
-    return found
+            last = value
+    return last
 
 
 def text(message: memoryview, number: int) -> str:
@@ -72,11 +72,11 @@ def text(message: memoryview, number: int) -> str:
 
 def integer(message: memoryview, number: int) -> int:
     """Return the varint field of that number as a signed 64-bit number; 0 if there is none."""
-    found = 0
+    last = 0
     for field, value in fields(message):
         if field == number and isinstance(value, int):
-            found = value
-    return signed(found)
+            last = value
+    return signed(last)
 
 
 def signed(value: int) -> int:

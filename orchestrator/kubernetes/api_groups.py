@@ -1,6 +1,6 @@
-"""Which API serves a resource that is found in etcd: the way from a key back to a request.
+"""Map a resource, as its etcd key names it, to the API group that serves it.
 
-A built-in resource's key has no group, so the group comes from this table. A custom resource's key has it.
+The key of a custom resource contains its group. The key of a built-in resource does not, so a table supplies it.
 
 Source: kubernetes/kubernetes v1.20 to v1.37, pkg/kubeapiserver/default_storage_factory_builder.go
 (SpecialDefaultResourcePrefixes) and the storage providers in pkg/registry/*/rest/storage_*.go.
@@ -9,7 +9,7 @@ Source: kubernetes/kubernetes v1.20 to v1.37, pkg/kubeapiserver/default_storage_
 from orchestrator.kubernetes.registry import OTHER
 
 NOT_SERVED = frozenset(("masterleases", "peerserverleases", "ranges", OTHER))
-"""What API servers keep in etcd for themselves: their leases, and the addresses and ports that they have given."""
+"""Keys that API servers keep for their own use: their leases, and the addresses and ports that they allocated."""
 _BUILT_IN = {
     "": "configmaps endpoints events limitranges namespaces nodes persistentvolumeclaims persistentvolumes pods "
     "podtemplates replicationcontrollers resourcequotas secrets serviceaccounts services",
@@ -38,13 +38,14 @@ _BUILT_IN = {
 }
 _GROUPS = {resource: group for group, resources in _BUILT_IN.items() for resource in resources.split()}
 _STORED_AS = {"controllers": "replicationcontrollers", "ingress": "ingresses"}
-"""Folders of etcd whose name differs from the resource's; `kubernetes.registry` renames nodes, services and
-endpoints."""
+"""Resources that etcd stores under another name. `kubernetes.registry` handles nodes, services and endpoints."""
 
 
 def served_as(resource: str) -> str:
-    """`GROUP/RESOURCE` for a resource as `kubernetes.registry` names it; the core group is empty. Empty if no API
-    serves it, or none that is known: address ranges, leases of API servers, other keys."""
+    """Return `GROUP/RESOURCE` for a resource that `kubernetes.registry` names; the core group is empty.
+
+    Return "" if no known API serves the resource, as for address ranges and the leases of API servers.
+    """
     name, _, group = resource.partition(".")
     if group:
         return f"{group}/{name}"

@@ -1,4 +1,4 @@
-"""The Kubernetes objects of a snapshot: counts by resource and namespace, and the objects that matter for a restore.
+"""Summarize the Kubernetes objects of a snapshot: counts, and the objects that matter for a restore.
 
 Source of the field numbers, each a ``generated.proto`` below staging/src/k8s.io in kubernetes/kubernetes:
 apimachinery/pkg/apis/meta/v1, api/core/v1 (PersistentVolume, PersistentVolumeClaim, Namespace), api/coordination/v1
@@ -36,7 +36,7 @@ from orchestrator.kubernetes.volumes import Volume, VolumeClaim, read_claim, rea
 
 T = TypeVar("T")
 
-_MARK, _MARK_WITHIN_BYTES = re.compile(re.escape(ENCRYPTED)), VALUE_WITHIN_BYTES + len(ENCRYPTED)
+_ENCRYPTED_PREFIX, _PREFIX_SEARCH_BYTES = re.compile(re.escape(ENCRYPTED)), VALUE_WITHIN_BYTES + len(ENCRYPTED)
 _STORED_VERSIONS = Field(3, "storedVersions")
 _WEBHOOKS, _FAILURE_POLICY = Field(2, "webhooks"), Field(4, "failurePolicy")
 
@@ -57,7 +57,7 @@ class Definition(Frozen):
 
 
 class Webhook(Frozen):
-    """One webhook of a configuration. With policy `Fail` it blocks what it watches while its server is down."""
+    """One admission webhook. With policy `Fail`, it blocks matching requests while its server is down."""
 
     configuration: str
     kind: str  # "mutating" or "validating"
@@ -75,11 +75,12 @@ class Encryption(Frozen):
 
 
 class Contents(Frozen):
-    """What a snapshot contains of Kubernetes.
+    """A summary of the Kubernetes objects in a snapshot.
 
-    ``unreadable`` counts objects that should have been read but could not be, without encrypted ones.
-    ``newest_renewal_utc`` is the newest renewal of a kubelet's lease (ISO 8601, UTC): the snapshot's own clock.
-    ``tenants`` is the number of keys below each root folder that is not Kubernetes' own, such as `/calico`.
+    Attributes:
+        newest_renewal_utc: The newest renewal of a kubelet's lease (ISO 8601), which approximates the snapshot's time.
+        unreadable: The number of unencrypted objects that could not be decoded.
+        tenants: The number of keys under each top-level prefix that is not Kubernetes' own, such as `/calico`.
     """
 
     prefix: str
@@ -99,7 +100,7 @@ class Contents(Frozen):
 
     @property
     def origin(self) -> dict[str, object]:
-        """What a snapshot's facts say of its cluster, by their names in ``SnapshotFacts``."""
+        """The fields of ``SnapshotFacts`` that describe the cluster that the snapshot came from."""
         return {
             "kube_system_uid": self.kube_system_uid,
             "secret_keys": self.secret_keys,
@@ -111,7 +112,7 @@ class Contents(Frozen):
 
     @property
     def stored_with(self) -> dict[str, tuple[str, ...]]:
-        """By resource, `PROVIDER NAME` of the keys that encrypt its objects, and `identity` if some are plain."""
+        """The encryption keys (`PROVIDER NAME`) of each resource, plus `identity` if some objects are unencrypted."""
         plain: Counter[str] = Counter()
         for row in self.objects:
             plain[row.resource] += row.objects
@@ -124,31 +125,30 @@ class Contents(Frozen):
     @property
     def secret_keys(self) -> tuple[str, ...]:
         """`PROVIDER NAME` of each key that encrypts Secrets."""
-        return tuple(f"{it.provider} {it.key}".strip() for it in self.encryption if it.resource == "secrets")
+        return tuple(f"{use.provider} {use.key}".strip() for use in self.encryption if use.resource == "secrets")
 
 
 class ContentsReader:
-    """Consumer of live keys: call ``add`` for each key, then ``result``.
-
-    ``add`` raises ``CorruptError`` if a pair that it must read is malformed; it never raises because of a value.
-    """
+    """Builds a ``Contents`` from the live keys: call ``add`` for each key, then ``result``."""
 
     def __init__(self) -> None:
         self._folders = Folders()
         self._encrypted: Counter[tuple[bytes, str, str]] = Counter()
-        self._found: dict[Landmark, list[tuple[bytes, object]]] = {}
+        self._objects: dict[Landmark, list[tuple[bytes, object]]] = {}
 
     def add(self, user_key: bytes, pair: memoryview, _mod_revision: int) -> None:
-        found, encryption = self._folders.add(user_key), None
-        if _MARK.search(pair, len(user_key), len(user_key) + _MARK_WITHIN_BYTES):
+        """Count one key. Raises ``CorruptError`` for a malformed pair, but never for a malformed object."""
+        known, encryption = self._folders.add(user_key), None
+        if _ENCRYPTED_PREFIX.search(pair, len(user_key), len(user_key) + _PREFIX_SEARCH_BYTES):
             encryption = encryption_of(value_of(pair))
         if encryption:
             self._encrypted[user_key.rpartition(b"/")[0], *encryption] += 1
-        if found:
-            read = None if encryption else _READERS.get(found.kind.partition(b"/")[0])
-            self._found.setdefault(found, []).append((user_key, _read(read, value_of(pair)) if read else None))
+        if known:
+            read = None if encryption else _READERS.get(known.kind.partition(b"/")[0])
+            self._objects.setdefault(known, []).append((user_key, _read(read, value_of(pair)) if read else None))
 
     def result(self) -> Contents:
+        """Return the summary of the keys that were added."""
         prefix = self._folders.prefix()
         counts = self._folders.objects(prefix)
         encrypted: Counter[tuple[str, str, str]] = Counter()
@@ -181,19 +181,18 @@ class ContentsReader:
         )
 
     def _values_of(self, prefix: bytes, kind: bytes, wanted: type[T]) -> list[T]:
-        """Return the values of that type under the prefix, sorted by key, from all landmarks whose kind starts with
-        ``kind``."""
-        found = sorted(
+        """Return the objects of the ``wanted`` type whose resource starts with ``kind``, sorted by key."""
+        matches = sorted(
             (key, value)
-            for mark, values in self._found.items()
-            if mark.prefix == prefix and mark.kind.startswith(kind)
+            for known, values in self._objects.items()
+            if known.prefix == prefix and known.kind.startswith(kind)
             for key, value in values
             if isinstance(value, wanted)
         )
-        return [value for _, value in found if isinstance(value, wanted)]
+        return [value for _, value in matches if isinstance(value, wanted)]
 
     def _names(self, prefix: bytes, kind: bytes) -> tuple[str, ...]:
-        return tuple(sorted(read_key(prefix, key).name for key, _ in self._found.get(Landmark(prefix, kind), ())))
+        return tuple(sorted(read_key(prefix, key).name for key, _ in self._objects.get(Landmark(prefix, kind), ())))
 
 
 def _read(reader: Callable[[bytes], object], value: bytes) -> object:
@@ -204,15 +203,15 @@ def _read(reader: Callable[[bytes], object], value: bytes) -> object:
 
 
 def _definition(value: bytes) -> Definition:
-    found = open_object(value)
-    name = text(found, METADATA, NAME)
-    return Definition(name=name, stored_versions=texts(part(found, STATUS), _STORED_VERSIONS))
+    definition = open_object(value)
+    name = text(definition, METADATA, NAME)
+    return Definition(name=name, stored_versions=texts(part(definition, STATUS), _STORED_VERSIONS))
 
 
 def _webhooks(kind: str) -> Callable[[bytes], tuple[Webhook, ...]]:
     def read(value: bytes) -> tuple[Webhook, ...]:
-        found = open_object(value)
-        return tuple(_hooks(kind, text(found, METADATA, NAME), parts(found, _WEBHOOKS)))
+        configuration = open_object(value)
+        return tuple(_hooks(kind, text(configuration, METADATA, NAME), parts(configuration, _WEBHOOKS)))
 
     return read
 
@@ -237,4 +236,4 @@ _READERS: dict[bytes, Callable[[bytes], object]] = {
     b"validatingwebhookconfigurations": _webhooks("validating"),
     b"namespaces": read_uid,
 }
-"""Readers by the first part of a landmark's kind. Nodes and masters' leases need none: the key says everything."""
+"""The reader for each well-known resource. Nodes and master leases need none, because only their names matter."""

@@ -1,11 +1,11 @@
-"""Fields of a stored Kubernetes object, in Protocol Buffers or JSON.
+r"""Read single fields of a stored Kubernetes object, in Protocol Buffers or JSON.
 
-The API server stores a built-in kind as ``k8s\\0`` and a runtime.Unknown, which names the kind and contains the
+The API server stores a built-in kind as ``k8s\0`` and a runtime.Unknown, which names the kind and contains the
 object. Custom resources are JSON or CBOR, and with `--storage-media-type=application/json` all objects are JSON. Values
 that are encrypted at rest start with ``k8s:enc:``.
 
-A field has two names: its number in the ``generated.proto`` and its name in JSON. A missing field is empty, as in
-both formats; malformed bytes raise ``ObjectError``.
+A field is identified by its number in ``generated.proto`` and by its name in JSON. A missing field reads as empty.
+Malformed bytes raise ``ObjectError``.
 """
 
 import json
@@ -31,7 +31,7 @@ class ObjectError(ValueError):
 
 
 class Field(NamedTuple):
-    """A field in both formats. ``name`` is empty if JSON merges this message's fields into the enclosing one."""
+    """A field's protobuf number and JSON name. ``name`` is empty if JSON inlines the field into its parent."""
 
     number: int
     name: str
@@ -44,18 +44,18 @@ _MAP_KEY = Field(1, "")
 
 
 def open_object(value: bytes) -> Part:
-    """Return the object itself. Raises ``ObjectError`` if it is encrypted or has neither of the two formats."""
+    """Return the top-level message of a stored value. Raises ``ObjectError`` if it is encrypted or malformed."""
     if value.startswith(PREFIX):
         return _nested(memoryview(value)[len(PREFIX) :], _RAW)
     if value.startswith(CBOR):
         return read_cbor(value)
     try:
-        found = json.loads(value)
+        decoded = json.loads(value)
     except (ValueError, RecursionError) as error:
         raise ObjectError(f"the value starts with {value[:12]!r}: neither {PREFIX!r} nor JSON") from error
-    if not isinstance(found, dict):
+    if not isinstance(decoded, dict):
         raise ObjectError("the value is JSON, but not an object")
-    return found
+    return decoded
 
 
 def open_envelope(value: bytes) -> tuple[str, memoryview]:
@@ -66,7 +66,7 @@ def open_envelope(value: bytes) -> tuple[str, memoryview]:
 
 
 def read_cbor(value: bytes) -> dict[str, Any]:
-    """Return a CBOR object as JSON has it. Raises ``ObjectError``.
+    """Decode a CBOR object into JSON types. Raises ``ObjectError``.
 
     Source: k8s.io/apimachinery pkg/runtime/serializer/cbor. It writes text as byte strings, and tags real bytes.
     """
@@ -74,9 +74,9 @@ def read_cbor(value: bytes) -> dict[str, Any]:
 
     def as_json(item: object) -> object:
         if isinstance(item, Mapping):
-            return {as_json(name): as_json(it) for name, it in item.items()}
+            return {as_json(name): as_json(child) for name, child in item.items()}
         if isinstance(item, list | tuple):
-            return [as_json(it) for it in item]
+            return [as_json(child) for child in item]
         if isinstance(item, bytes):
             return item.decode("utf-8", "replace")
         if isinstance(item, cbor2.CBORTag) and item.tag == _BASE64_TAG:
@@ -86,59 +86,59 @@ def read_cbor(value: bytes) -> dict[str, Any]:
         raise TypeError(type(item).__name__)
 
     try:
-        found = as_json(cbor2.loads(value[len(CBOR) :]))
+        decoded = as_json(cbor2.loads(value[len(CBOR) :]))
     except (cbor2.CBORError, ValueError, TypeError, RecursionError) as error:
         raise ObjectError("the object's CBOR is damaged") from error
-    if not isinstance(found, dict):
+    if not isinstance(decoded, dict):
         raise ObjectError("the value is CBOR, but not an object")
-    return found
+    return decoded
 
 
-def part(whole: Part, *path: Field) -> Part:
+def part(message: Part, *path: Field) -> Part:
     """Return the message at the end of the path; empty if it is missing. Raises ``ObjectError``."""
-    for step in path:
-        if isinstance(whole, memoryview):
-            whole = _nested(whole, step.number)
-        elif step.name:
-            below = whole.get(step.name) or {}
+    for field in path:
+        if isinstance(message, memoryview):
+            message = _nested(message, field.number)
+        elif field.name:
+            below = message.get(field.name) or {}
             if not isinstance(below, dict):
-                raise ObjectError(f"{step.name} is not an object")
-            whole = below
-    return whole
+                raise ObjectError(f"{field.name} is not an object")
+            message = below
+    return message
 
 
-def parts(whole: Part, step: Field) -> Iterator[Part]:
+def parts(message: Part, field: Field) -> Iterator[Part]:
     """Yield every message of a repeated field. Raises ``ObjectError``."""
-    for value in _repeated(whole, step):
+    for value in _repeated(message, field):
         if not isinstance(value, memoryview | dict):
-            raise ObjectError(f"{step.name} contains something other than objects")
+            raise ObjectError(f"{field.name} contains something other than objects")
         yield value
 
 
-def names(whole: Part, step: Field) -> Iterator[str]:
+def names(message: Part, field: Field) -> Iterator[str]:
     """Yield the keys of a map. Raises ``ObjectError``."""
-    if isinstance(whole, memoryview):
-        yield from (text(entry, _MAP_KEY) for entry in parts(whole, step))
-    elif isinstance(below := part(whole, step), dict):
+    if isinstance(message, memoryview):
+        yield from (text(entry, _MAP_KEY) for entry in parts(message, field))
+    elif isinstance(below := part(message, field), dict):
         yield from below
 
 
-def text(whole: Part, *path: Field) -> str:
+def text(message: Part, *path: Field) -> str:
     """Return the text at the end of the path; "" if it is missing. Raises ``ObjectError``."""
     *above, last = path
-    whole = part(whole, *above)
-    if isinstance(whole, memoryview):
-        return str(_nested(whole, last.number), "utf-8", "replace")
-    return _as_text(whole.get(last.name) or "", last)
+    message = part(message, *above)
+    if isinstance(message, memoryview):
+        return str(_nested(message, last.number), "utf-8", "replace")
+    return _as_text(message.get(last.name) or "", last)
 
 
-def texts(whole: Part, step: Field) -> tuple[str, ...]:
+def texts(message: Part, field: Field) -> tuple[str, ...]:
     """Return every text of a repeated field. Raises ``ObjectError``."""
-    return tuple(_as_text(value, step) for value in _repeated(whole, step))
+    return tuple(_as_text(value, field) for value in _repeated(message, field))
 
 
 def encryption_of(value: bytes) -> tuple[str, str] | None:
-    """Return provider and key name of a value encrypted at rest, ``k8s:enc:PROVIDER:VERSION:KEY:...``; else None.
+    """Return the provider and key name of an encrypted value (``k8s:enc:PROVIDER:VERSION:KEY:...``), or None.
 
     Source: kubernetes/kubernetes staging/src/k8s.io/apiserver/pkg/server/options/encryptionconfig/config.go.
     """
@@ -149,24 +149,24 @@ def encryption_of(value: bytes) -> tuple[str, str] | None:
     return provider.decode("utf-8", "replace"), key.decode("utf-8", "replace")
 
 
-def _repeated(whole: Part, step: Field) -> Iterator[object]:
-    if isinstance(whole, memoryview):
+def _repeated(message: Part, field: Field) -> Iterator[object]:
+    if isinstance(message, memoryview):
         try:
-            yield from (value for number, value in wire.fields(whole) if number == step.number)
+            yield from (value for number, value in wire.fields(message) if number == field.number)
         except wire.WireError as error:
-            raise ObjectError(f"{step.name} is damaged: {error}") from error
+            raise ObjectError(f"{field.name} is damaged: {error}") from error
         return
-    values = whole.get(step.name) or []
+    values = message.get(field.name) or []
     if not isinstance(values, list):
-        raise ObjectError(f"{step.name} is not a list")
+        raise ObjectError(f"{field.name} is not a list")
     yield from values
 
 
-def _as_text(value: object, step: Field) -> str:
+def _as_text(value: object, field: Field) -> str:
     if isinstance(value, memoryview):
         return str(value, "utf-8", "replace")
     if not isinstance(value, str):
-        raise ObjectError(f"{step.name} is not text")
+        raise ObjectError(f"{field.name} is not text")
     return value.encode("utf-8", "replace").decode()  # JSON can contain half a surrogate pair, which is not valid text
 
 

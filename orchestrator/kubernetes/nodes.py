@@ -3,8 +3,6 @@
 Source, each a ``generated.proto`` below staging/src/k8s.io in kubernetes/kubernetes: apimachinery/pkg/runtime
 (Unknown, TypeMeta), apimachinery/pkg/apis/meta/v1 (ObjectMeta, MicroTime), api/coordination/v1 (Lease, LeaseSpec),
 api/core/v1 (Node, NodeStatus, NodeCondition, NodeAddress). A field's number never changes there.
-
-The Nodes of a snapshot.
 """
 
 from contextlib import suppress
@@ -92,30 +90,30 @@ def read_node(value: bytes) -> Node:
     )
 
 
-def _annotation(whole: Part, key: str) -> str:
-    metadata = part(whole, METADATA)
+def _annotation(message: Part, key: str) -> str:
+    metadata = part(message, METADATA)
     if isinstance(metadata, dict):
         return text(metadata, _ANNOTATIONS, Field(0, key))
     return next((text(entry, _VALUE) for entry in parts(metadata, _ANNOTATIONS) if text(entry, _KEY) == key), "")
 
 
 def _open(value: bytes, api_version: str, kind: str) -> Part:
-    """Return the object, if it is of that kind."""
-    found: Part
+    """Return the object's top-level message. Raises ``ObjectError`` if the object is of another kind."""
+    message: Part
     if value.startswith(PREFIX):
         wanted = f"{api_version} {kind}"
-        got, found = open_envelope(value)
+        got, message = open_envelope(value)
     else:
-        found = open_object(value)
-        wanted, got = kind, text(found, KIND) or "another value"
+        message = open_object(value)
+        wanted, got = kind, text(message, KIND) or "another value"
     if got != wanted:
         raise ObjectError(f"expected {wanted}, got {got}")
-    return found
+    return message
 
 
-def _first(status: Part, several: Field, kind: str, value: Field) -> str:
+def _first(status: Part, repeated: Field, kind: str, value: Field) -> str:
     """Return the value of the first condition or address of that type; empty if there is none."""
-    return next((text(it, value) for it in parts(status, several) if text(it, _TYPE) == kind), "")
+    return next((text(item, value) for item in parts(status, repeated) if text(item, _TYPE) == kind), "")
 
 
 def _micro_time(message: Part) -> datetime | None:
@@ -145,12 +143,13 @@ def _timestamp(text: str) -> datetime | None:
 
 
 class NodesReader:
-    """Consumer of live keys: ``nodes`` are those that can be read."""
+    """Collects the readable Nodes among a snapshot's live keys in ``nodes``."""
 
     def __init__(self) -> None:
         self.nodes: list[Node] = []
 
     def add(self, user_key: bytes, pair: memoryview, _mod_revision: int) -> None:
+        """Keep the object if it is a Node."""
         if b"/minions/" in user_key:
             with suppress(ObjectError):  # a custom resource of that name, or an encrypted one
                 self.nodes.append(read_node(value_of(pair)))

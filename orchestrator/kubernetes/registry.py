@@ -1,7 +1,9 @@
-"""Where Kubernetes stores its objects in etcd: ``PREFIX/RESOURCE[/NAMESPACE]/NAME``.
+"""Parse the keys under which Kubernetes stores its objects in etcd: ``PREFIX/RESOURCE[/NAMESPACE]/NAME``.
 
-The prefix is the API server's ``--etcd-prefix``, by default `/registry`. A resource whose first part has a dot is
-stored below its group; services and endpoints share a folder.
+The prefix is the API server's ``--etcd-prefix``, by default `/registry`. A resource of a group with a dot in its name
+is stored under that group. Services and endpoints are both stored under `services/`.
+
+A key's *directory* is the key up to its last slash.
 
 Source: kubernetes/kubernetes staging/src/k8s.io/apiserver/pkg/registry/generic/registry/store.go
 (NamespaceKeyFunc), pkg/registry/core/rest/storage_core.go, pkg/controlplane/reconcilers/lease.go (masterleases).
@@ -14,8 +16,8 @@ from typing import NamedTuple
 DEFAULT_PREFIX = b"/registry/"
 
 _KUBECTL_NAMES = {"minions": "nodes", "services/specs": "services", "services/endpoints": "endpoints"}
-_SHARED_FOLDER = "services"
-_LANDMARK = re.compile(
+_SHARED_DIRECTORY = "services"
+_KNOWN_DIRECTORY = re.compile(
     rb"(.*?/)(namespaces|masterleases|minions|leases/kube-node-lease|persistentvolumes"
     rb"|persistentvolumeclaims/[^/]+|apiextensions\.k8s\.io/customresourcedefinitions"
     rb"|(?:mutating|validating)webhookconfigurations)",
@@ -36,6 +38,7 @@ class ObjectKey(NamedTuple):
 
     @property
     def full_name(self) -> str:
+        """`NAMESPACE/NAME`, or only the name of a cluster-wide object."""
         return f"{self.namespace}/{self.name}" if self.namespace else self.name
 
 
@@ -44,7 +47,7 @@ def read_key(prefix: bytes, key: bytes) -> ObjectKey:
     if not key.startswith(prefix):
         return ObjectKey(OTHER, "", key.decode("utf-8", "replace"))
     first, *rest = key[len(prefix) :].decode("utf-8", "replace").split("/")
-    grouped = len(rest) > 1 and ("." in first or first == _SHARED_FOLDER)
+    grouped = len(rest) > 1 and ("." in first or first == _SHARED_DIRECTORY)
     if grouped:
         kind, *rest = rest
         stored = f"{first}/{kind}"
@@ -57,24 +60,24 @@ def read_key(prefix: bytes, key: bytes) -> ObjectKey:
 
 
 class Landmark(NamedTuple):
-    """A folder of keys that only Kubernetes writes: the part before it may be the prefix."""
+    """A directory that only Kubernetes writes. The text before it is a candidate for the API server's prefix."""
 
     prefix: bytes
     kind: bytes  # such as b"persistentvolumes"
 
     def has(self, name: bytes) -> bool:
-        """Return whether the key of that name counts: kube-system is the only namespace that every cluster has."""
+        """Return whether a key with this name is evidence for the prefix. Among namespaces, only kube-system is."""
         return bool(name) and (self.kind != _NAMESPACES or name == _KUBE_SYSTEM)
 
 
-def landmark(folder: bytes) -> Landmark | None:
-    """Recognise a folder, which is a key up to its last slash; None for all that are not landmarks."""
-    match = _LANDMARK.fullmatch(folder)
+def landmark(directory: bytes) -> Landmark | None:
+    """Return the prefix and kind of a directory that only Kubernetes writes, or None for any other directory."""
+    match = _KNOWN_DIRECTORY.fullmatch(directory)
     return Landmark(match[1], match[2]) if match else None
 
 
-class _Folder:
-    """The number of keys in a folder, and of those that show that it is Kubernetes' own."""
+class _DirectoryCount:
+    """The number of keys in a directory, and how many of them (``votes``) are evidence for its prefix."""
 
     __slots__ = ("keys", "landmark", "votes")
 
@@ -83,55 +86,57 @@ class _Folder:
 
 
 class Folders:
-    """Counts keys by folder, and finds the prefix of Kubernetes' keys among them."""
+    """Counts keys by directory, and infers the API server's prefix from them."""
 
     def __init__(self) -> None:
-        self._folders: dict[bytes, _Folder] = {}
+        self._directories: dict[bytes, _DirectoryCount] = {}
 
     def add(self, user_key: bytes, _pair: object = None, _revision: int = 0) -> Landmark | None:
-        """Count a key. Return its landmark if the key is one of those that only Kubernetes writes."""
+        """Count a key. Return its directory if the key is one that only Kubernetes writes."""
         name, _, last = user_key.rpartition(b"/")
-        folder = self._folders.get(name)
-        if folder is None:
-            folder = self._folders[name] = _Folder(name)
-        folder.keys += 1
-        if folder.landmark is None or not folder.landmark.has(last):
+        directory = self._directories.get(name)
+        if directory is None:
+            directory = self._directories[name] = _DirectoryCount(name)
+        directory.keys += 1
+        if directory.landmark is None or not directory.landmark.has(last):
             return None
-        folder.votes += 1
-        return folder.landmark
+        directory.votes += 1
+        return directory.landmark
 
     def prefix(self) -> bytes:
-        """Return the prefix that has the namespace kube-system, else the one with most kinds, then most keys: a custom
-        resource may look like a landmark, but only of one kind. `/registry/` if there is no landmark."""
+        """Return the most likely prefix, or `/registry/` if there is no evidence.
+
+        A prefix with the namespace kube-system wins, then the one with the most well-known resources, then the one with
+        the most keys. A custom resource can imitate a well-known directory, but only one.
+        """
         kinds: dict[bytes, Counter[bytes]] = {}
-        for folder in self._folders.values():
-            if folder.landmark and folder.votes:
-                prefix, kind = folder.landmark
-                kinds.setdefault(prefix, Counter())[kind.partition(b"/")[0]] += folder.votes
+        for directory in self._directories.values():
+            if directory.landmark and directory.votes:
+                prefix, kind = directory.landmark
+                kinds.setdefault(prefix, Counter())[kind.partition(b"/")[0]] += directory.votes
 
         def weight(prefix: bytes) -> tuple[bool, int, int, int]:
-            found = kinds[prefix]
-            return _NAMESPACES in found, len(found), found.total(), -len(prefix)
+            votes = kinds[prefix]
+            return _NAMESPACES in votes, len(votes), votes.total(), -len(prefix)
 
         return max(kinds, key=weight, default=DEFAULT_PREFIX)
 
     def places(self, prefix: bytes) -> dict[bytes, ObjectKey]:
-        """Return resource and namespace of each folder."""
-        return {name: read_key(prefix, name + b"/") for name in self._folders}
+        """Return the resource and namespace of each directory."""
+        return {name: read_key(prefix, name + b"/") for name in self._directories}
 
     def objects(self, prefix: bytes) -> Counter[tuple[str, str]]:
         """Return the number of objects by resource and namespace."""
         counts: Counter[tuple[str, str]] = Counter()
-        for name, place in self.places(prefix).items():
-            counts[place.resource, place.namespace] += self._folders[name].keys
+        for name, key in self.places(prefix).items():
+            counts[key.resource, key.namespace] += self._directories[name].keys
         return counts
 
     def tenants(self, prefix: bytes) -> dict[str, int]:
-        """Return the number of keys below each root folder that is not Kubernetes' own, such as `/calico` or
-        `cilium`."""
-        found: Counter[str] = Counter()
-        for name, folder in self._folders.items():
+        """Return the number of keys under each top-level prefix that is not Kubernetes' own, such as `/calico`."""
+        counts: Counter[str] = Counter()
+        for name, directory in self._directories.items():
             if name and not (name + b"/").startswith(prefix):
                 root = name[:1] + name[1:].partition(b"/")[0]
-                found[root.decode("utf-8", "replace")] += folder.keys
-        return dict(sorted(found.items()))
+                counts[root.decode("utf-8", "replace")] += directory.keys
+        return dict(sorted(counts.items()))

@@ -1,10 +1,10 @@
-"""Whole Kubernetes objects, from the bytes that the API server stores, as its API shows them in JSON.
+"""Decode whole Kubernetes objects from their stored bytes into the JSON that the API returns.
 
-Built-in kinds are Protocol Buffers, so their fields have numbers only. A table has the names:
-``python -m tools.schema`` makes it from Kubernetes' own sources. Custom resources are JSON or CBOR.
+Built-in kinds are stored as Protocol Buffers, whose fields have only numbers. A table supplies the names;
+``python -m tools.schema`` generates it from Kubernetes' sources. Custom resources are JSON or CBOR.
 
-A line of the table is `NUMBER NAME FLAGS TYPE`. Flags: ``o`` omitted if empty, ``z`` omitted if zero, ``p`` a pointer,
-so absent and zero differ. NAME `-`: JSON merges the fields of this struct into the one above.
+A line of the table is `NUMBER NAME FLAGS TYPE`. The flags are ``o`` (omitted if empty), ``z`` (omitted if zero) and
+``p`` (a pointer, so absent differs from zero). The name `-` means that JSON inlines the field into its parent.
 
 Source of what JSON looks like, in k8s.io/apimachinery: pkg/apis/meta/v1/{time,micro_time,duration,fields_proto}.go,
 pkg/api/resource/quantity.go, pkg/util/intstr; in k8s.io/apiextensions-apiserver: pkg/apis/apiextensions/v1/marshal.go.
@@ -23,11 +23,11 @@ from orchestrator.kubernetes.fields import CBOR, PREFIX, ObjectError, encryption
 
 Json = Any
 _EMPTY = memoryview(b"")
-_DEPTH_MAX = 64
+_MAX_DEPTH = 64
 
 
 class Field(NamedTuple):
-    """A field of a struct. ``name`` is empty if JSON merges the fields of this struct into the one above."""
+    """A field of a Go struct. ``name`` is empty if JSON inlines the field into its parent."""
 
     name: str
     flags: str
@@ -35,15 +35,14 @@ class Field(NamedTuple):
 
 
 class UnknownField(NamedTuple):
-    """A field that the table does not have, as `spec.NUMBER`. ``values`` are numbers, or bytes in base64: one for each
-    time that it is there."""
+    """A field that the table lacks. ``path`` looks like `spec.NUMBER`; each value is a number, or bytes in base64."""
 
     path: str
     values: tuple[int | str, ...]
 
 
 class Decoded(NamedTuple):
-    """An object as JSON has it, and the fields that JSON cannot have because their names are not known."""
+    """An object in JSON types, and its fields whose names are unknown."""
 
     value: dict[str, Json]
     unknown: tuple[UnknownField, ...] = ()
@@ -61,24 +60,24 @@ class Schema:
         if encryption := encryption_of(value):
             raise ObjectError(f"the object is encrypted at rest: {' '.join(encryption).strip()}")
         if not value.startswith(PREFIX):
-            found = read_cbor(value) if value.startswith(CBOR) else _json(value)
-            if not isinstance(found, dict) or not isinstance(found.get("metadata") or {}, dict):
+            decoded = read_cbor(value) if value.startswith(CBOR) else _json(value)
+            if not isinstance(decoded, dict) or not isinstance(decoded.get("metadata") or {}, dict):
                 raise ObjectError("the value is not an object of Kubernetes")
-            return Decoded(found)
+            return Decoded(decoded)
         type_name, message = open_envelope(value)
         if type_name not in self._kinds:
-            raise ObjectError(f"{type_name} is not a kind that this program knows")
+            raise ObjectError(f"{type_name} is not a known kind")
         version, kind = type_name.split(" ")
-        reading = _Reading(self)
+        decoder = _ObjectDecoder(self)
         try:
-            found = reading.struct(self._kinds[type_name], message, "")
+            decoded = decoder.struct(self._kinds[type_name], message, "")
         except (wire.WireError, struct.error, OverflowError) as error:
             raise ObjectError(f"the object is damaged: {error}") from error
-        others = tuple(UnknownField(path, tuple(values)) for path, values in reading.unknown.items())
-        return Decoded({"apiVersion": version, "kind": kind, **found}, others)
+        unknown = tuple(UnknownField(path, tuple(values)) for path, values in decoder.unknown.items())
+        return Decoded({"apiVersion": version, "kind": kind, **decoded}, unknown)
 
     def fields(self, name: str) -> Mapping[int, Field]:
-        """Return the fields of a struct by number; parsed when they are needed first."""
+        """Return the fields of a struct by number. The table's lines are parsed on first use."""
         if name not in self._fields:
             parsed = (line.split(" ", 3) for line in self._structs.get(name, ()))
             self._fields[name] = {
@@ -87,8 +86,8 @@ class Schema:
         return self._fields[name]
 
 
-class _Reading:
-    """One object while it is read."""
+class _ObjectDecoder:
+    """Decodes one object, and collects its unknown fields."""
 
     def __init__(self, schema: Schema) -> None:
         self._schema = schema
@@ -102,54 +101,54 @@ class _Reading:
             if number in fields:
                 values.setdefault(number, []).append(value)
             else:
-                kept = value if isinstance(value, int) else b64encode(value).decode()
-                self.unknown.setdefault(f"{path}{number}", []).append(kept)
-        found: dict[str, Json] = {}
+                encoded = value if isinstance(value, int) else b64encode(value).decode()
+                self.unknown.setdefault(f"{path}{number}", []).append(encoded)
+        decoded: dict[str, Json] = {}
         for number, field in fields.items():
-            given = values.get(number)
-            if given is None and ("p" in field.flags or "." in field.kind.partition(" ")[0]):
+            occurrences = values.get(number)
+            if occurrences is None and ("p" in field.flags or "." in field.kind.partition(" ")[0]):
                 if field.flags == "p":
-                    found[field.name] = None
-                continue  # a struct is always written, even if it is empty: that release did not have this one
-            value = self._value(field.kind, given or [], f"{path}{field.name}.")
+                    decoded[field.name] = None
+                continue  # Go always writes a struct, so the release that wrote the object lacked this field
+            value = self._value(field.kind, occurrences or [], f"{path}{field.name}.")
             if not field.name:
-                found |= value or {}
+                decoded |= value or {}
             elif not _is_omitted(field, value):
-                found[field.name] = value
-        return found
+                decoded[field.name] = value
+        return decoded
 
-    def _value(self, kind: str, given: list[wire.Value], path: str) -> Json:
+    def _value(self, kind: str, occurrences: list[wire.Value], path: str) -> Json:
         if kind.startswith("[]"):
-            return [self._one(kind[2:], value, path) for value in given] or None
+            return [self._single(kind[2:], value, path) for value in occurrences] or None
         if kind.startswith("map "):
-            return dict(self._entry(kind[4:], value, path) for value in given) or None
-        return self._one(kind, given[-1] if given else None, path)
+            return dict(self._entry(kind[4:], value, path) for value in occurrences) or None
+        return self._single(kind, occurrences[-1] if occurrences else None, path)
 
     def _entry(self, kind: str, entry: wire.Value, path: str) -> tuple[str, Json]:
-        """An entry of a map: key = 1, value = 2."""
-        found = dict(wire.fields(_message(entry)))
-        return _text(found.get(1)), self._one(kind, found.get(2), path)
+        """Decode an entry of a map, whose key is field 1 and whose value is field 2."""
+        entry_fields = dict(wire.fields(_message(entry)))
+        return _text(entry_fields.get(1)), self._single(kind, entry_fields.get(2), path)
 
-    def _one(self, kind: str, value: wire.Value | None, path: str) -> Json:
-        if plain := _PLAIN.get(kind):
-            return plain(value)
+    def _single(self, kind: str, value: wire.Value | None, path: str) -> Json:
+        if scalar := _SCALARS.get(kind):
+            return scalar(value)
         if kind.startswith("items "):  # a named list is a message with one repeated field
-            return [self._one(kind[6:], each, path) for _, each in wire.fields(_message(value))]
+            return [self._single(kind[6:], item, path) for _, item in wire.fields(_message(value))]
         self._depth += 1
-        if self._depth > _DEPTH_MAX:
-            raise ObjectError(f"the object is nested deeper than {_DEPTH_MAX} times")
+        if self._depth > _MAX_DEPTH:
+            raise ObjectError(f"the object is nested deeper than {_MAX_DEPTH} times")
         message = _message(value)
-        if own := _OWN_JSON.get(kind):
-            found = own(message)
+        if custom := _CUSTOM_JSON.get(kind):
+            decoded = custom(message)
         elif "JSONSchemaPropsOr" in kind:
-            found = self.schema_or(kind, message, path)
+            decoded = self.schema_or(kind, message, path)
         else:
-            found = self.struct(kind, message, path)
+            decoded = self.struct(kind, message, path)
         self._depth -= 1
-        return found
+        return decoded
 
     def schema_or(self, kind: str, message: memoryview, path: str) -> Json:
-        """A JSONSchemaPropsOrArray, ...OrStringArray or ...OrBool: whichever of its two fields is set."""
+        """Decode a JSONSchemaPropsOrArray, ...OrStringArray or ...OrBool into whichever of its two fields is set."""
         parts = self.struct(kind, message, path)
         if kind.endswith("OrBool"):
             return parts["Schema"] if parts["Schema"] is not None else parts["Allows"]
@@ -157,7 +156,7 @@ class _Reading:
 
 
 def _is_omitted(field: Field, value: Json) -> bool:
-    """Whether Go leaves the field out: ``omitempty`` never leaves out a struct."""
+    """Return whether Go omits the field from JSON. ``omitempty`` never omits a struct."""
     if "z" in field.flags and value in (None, {}):
         return True
     return "o" in field.flags and "p" not in field.flags and value in ("", 0, None, []) and value != {}
@@ -202,7 +201,7 @@ def _micro_time(message: memoryview) -> str | None:
 
 
 def _duration(message: memoryview) -> str:
-    """Go's own text for nanoseconds: `1h0m0s`, `1.5s`, `300ms`."""
+    """Format nanoseconds as Go does: `1h0m0s`, `1.5s`, `300ms`."""
     nanos = wire.integer(message, 1)
     sign, nanos = "-" if nanos < 0 else "", abs(nanos)
     if nanos < 10**9:
@@ -220,14 +219,14 @@ def _int_or_string(message: memoryview) -> int | str:
     return wire.text(message, 3) if wire.integer(message, 1) else wire.integer(message, 2)
 
 
-_PLAIN: dict[str, Callable[[wire.Value | None], Json]] = {
+_SCALARS: dict[str, Callable[[wire.Value | None], Json]] = {
     "string": _text,
     "int": _number,
     "bool": lambda value: bool(_number(value)),
     "double": _double,
     "bytes": lambda value: b64encode(_message(value)).decode() or None,
 }
-_OWN_JSON: dict[str, Callable[[memoryview], Json]] = {
+_CUSTOM_JSON: dict[str, Callable[[memoryview], Json]] = {
     "meta/v1.Time": _time,
     "meta/v1.MicroTime": _micro_time,
     "meta/v1.Duration": _duration,
@@ -238,4 +237,4 @@ _OWN_JSON: dict[str, Callable[[memoryview], Json]] = {
         lambda message: _json(wire.nested(message, 1)),
     ),
 }
-"""Types that write their own JSON."""
+"""The types that have their own JSON encoding in Go."""

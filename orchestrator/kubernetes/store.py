@@ -1,4 +1,4 @@
-"""The live Kubernetes objects of a snapshot, found by resource, namespace and name."""
+"""Find the live Kubernetes objects of a snapshot by resource, namespace and name."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from orchestrator.kubernetes.registry import Folders, ObjectKey, read_key
 
 
 class Stored(NamedTuple):
-    """An object as etcd has it: its key, its value, the revision that wrote it, and the key's own bytes."""
+    """A stored object: its parsed key, its value, the revision that wrote it, and its raw key."""
 
     key: ObjectKey
     value: bytes
@@ -22,27 +22,28 @@ class Stored(NamedTuple):
 
 
 class Query(NamedTuple):
-    """Which objects are meant. An empty part matches all."""
+    """A selection of objects. An empty field matches everything."""
 
     resource: str = ""
     namespace: str = ""
     name: str = ""
 
     def matches(self, key: ObjectKey) -> bool:
-        return all(wanted in ("", found) for wanted, found in zip(self, key, strict=True))
+        """Return whether the object with this key is selected."""
+        return all(wanted in ("", actual) for wanted, actual in zip(self, key, strict=True))
 
 
 class Store:
-    """Reads the keys once to learn what there is; values are read when they are asked for."""
+    """The objects of a snapshot. The keys are indexed once, and values are read on demand."""
 
     def __init__(self, keys: Keyspace) -> None:
-        """Raises ``CorruptError``."""
+        """Index the keys. Raises ``CorruptError``."""
         self._keys = keys
-        folders = Folders()
-        self.read(folders)
-        self.prefix = folders.prefix()
-        self._places = folders.places(self.prefix)
-        self.counts: Mapping[tuple[str, str], int] = folders.objects(self.prefix)
+        directories = Folders()
+        self.read(directories)
+        self.prefix = directories.prefix()
+        self._directories = directories.places(self.prefix)
+        self.counts: Mapping[tuple[str, str], int] = directories.objects(self.prefix)
 
     def read(self, consumer: Consumer) -> None:
         """Pass every live key to the consumer. Raises ``CorruptError``."""
@@ -51,29 +52,29 @@ class Store:
     def find(self, *queries: Query) -> Iterator[Stored]:
         """Yield the objects that match any query, in the order of their revisions. Raises ``CorruptError``."""
         names = {
-            folder: {it.name.encode() for it in queries if it._replace(name="").matches(place)}
-            for folder, place in self._places.items()
+            directory: {query.name.encode() for query in queries if query._replace(name="").matches(key)}
+            for directory, key in self._directories.items()
         }
-        chosen = _Chosen(names)
-        self.read(chosen)
-        for user_key, value, revision in chosen.found:
+        collector = _ValueCollector(names)
+        self.read(collector)
+        for user_key, value, revision in collector.matches:
             yield Stored(read_key(self.prefix, user_key), value, revision, user_key)
 
 
 def checksum(value: bytes) -> int:
-    """Return a number for a value; never 0, which a ``KeyIndex`` takes for an absent key."""
+    """Return a checksum of a value. It is never 0, which ``KeyIndex`` reserves for absent keys."""
     return 1 << 32 | crc32c(value)
 
 
-class _Chosen:
-    """Copies the values of the keys with these names in each folder. The empty name stands for all."""
+class _ValueCollector:
+    """Copies the values of the keys with the given names in each directory. The empty name matches every key."""
 
     def __init__(self, names: Mapping[bytes, set[bytes]]) -> None:
         self._names = names
-        self.found: list[tuple[bytes, bytes, int]] = []
+        self.matches: list[tuple[bytes, bytes, int]] = []
 
     def add(self, user_key: bytes, pair: memoryview, revision: int) -> None:
-        folder, _, name = user_key.rpartition(b"/")
-        names = self._names[folder]
+        directory, _, name = user_key.rpartition(b"/")
+        names = self._names[directory]
         if b"" in names or name in names:
-            self.found.append((user_key, value_of(pair), revision))
+            self.matches.append((user_key, value_of(pair), revision))

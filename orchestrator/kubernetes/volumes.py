@@ -1,4 +1,4 @@
-"""Persistent volumes and claims in a snapshot: their data is stored elsewhere, under a driver's own handle.
+"""Read persistent volumes and claims. Their data is outside etcd, under a handle of the storage driver.
 
 Source: kubernetes/kubernetes staging/src/k8s.io/api/core/v1/generated.proto (PersistentVolumeSpec,
 PersistentVolumeSource and its sources, PersistentVolumeClaimSpec, ObjectReference).
@@ -29,7 +29,7 @@ _IN_TREE: tuple[tuple[Field, tuple[Field, ...]], ...] = (
     (Field(18, "portworxVolume"), (Field(1, "volumeID"),)),
     (Field(20, "local"), (Field(1, "path"),)),
 )
-"""Sources without a driver of their own, with the fields that identify a volume."""
+"""The in-tree volume sources, each with the fields that identify a volume."""
 
 
 class Volume(Frozen):
@@ -57,12 +57,12 @@ class VolumeClaim(Frozen):
 
 def read_volume(value: bytes) -> Volume:
     """Read a PersistentVolume. Raises ``ObjectError``."""
-    found = open_object(value)
-    spec = part(found, SPEC)
+    volume = open_object(value)
+    spec = part(volume, SPEC)
     driver, handle = _source(part(spec, _SOURCE))
     claim = part(spec, _CLAIM_REF)
     return Volume(
-        name=text(found, METADATA, NAME),
+        name=text(volume, METADATA, NAME),
         storage_class=text(spec, _CLASS),
         driver=driver,
         handle=handle,
@@ -72,12 +72,12 @@ def read_volume(value: bytes) -> Volume:
 
 def read_claim(value: bytes) -> VolumeClaim:
     """Read a PersistentVolumeClaim. Raises ``ObjectError``."""
-    found = open_object(value)
+    claim = open_object(value)
     return VolumeClaim(
-        namespace=text(found, METADATA, _NAMESPACE),
-        name=text(found, METADATA, NAME),
-        storage_class=text(found, SPEC, _CLAIMED_CLASS),
-        volume=text(found, SPEC, _VOLUME_NAME),
+        namespace=text(claim, METADATA, _NAMESPACE),
+        name=text(claim, METADATA, NAME),
+        storage_class=text(claim, SPEC, _CLAIMED_CLASS),
+        volume=text(claim, SPEC, _VOLUME_NAME),
     )
 
 
