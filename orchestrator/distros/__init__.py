@@ -1,4 +1,7 @@
-"""Supported distributions, by their name in the inventory. Each is a pair of parts with its defaults."""
+"""The supported distributions, by their name in the inventory.
+
+Each distribution combines one way of running etcd with one way of running the control plane.
+"""
 
 from types import MappingProxyType
 

@@ -1,4 +1,4 @@
-"""Looks that all distributions share, and parsers for the answers: disks, addresses, units, etcd's answers. Pure."""
+"""Queries, commands and findings that all distributions share."""
 
 from __future__ import annotations
 
@@ -20,21 +20,25 @@ from orchestrator.core.model.finding import Finding, Severity, block
 from orchestrator.core.text import to_int
 
 
-def look_at_volume(host: Host, view: HostFacts) -> Script | None:
-    """Make the look at a master's data volume, and at what the control plane needs to start. None if etcd's
-    configuration is unknown; a host without a member has only the second part."""
-    etcd = view.member.config
-    lines = [needs_of(view.pods)] if view.pods else []
-    lines += [f"login {path}" for path in login_candidates(host, view) if view.api.is_installed]
+def look_at_volume(host: Host, facts: HostFacts) -> Script | None:
+    """Return the query for a master's data volume and for what its control plane needs in order to start.
+
+    For a host that runs only an API server, the query covers only the latter. For other hosts, return None if etcd's
+    configuration is unknown.
+    """
+    etcd = facts.member.config
+    lines = [needs_of(facts.pods)] if facts.pods else []
+    lines += [f"login {path}" for path in login_candidates(host, facts) if facts.api.is_installed]
     lines += [f"certificate {tls.cert}" for tls in (etcd.server_files if etcd else ())]
-    runtime = runtime_unit(host, view)  # if it is down, what another runtime lacks proves nothing
-    is_down = view.machine.runtimes.get(service(runtime), "active") not in ("active", "not-found")
-    silent = (*view.machine.hung_runtimes, *((runtime,) if is_down else ()))
-    needs = {"needs": "\n".join(lines), "hung": " ".join(silent), "encryption": view.api.encryption}
-    needs["runtime"] = view.kubelet.runtime
+    # Do not query a runtime that is down. An image that is missing from another runtime proves nothing.
+    runtime = runtime_unit(host, facts)
+    is_down = facts.machine.runtimes.get(service(runtime), "active") not in ("active", "not-found")
+    unresponsive = (*facts.machine.hung_runtimes, *((runtime,) if is_down else ()))
+    needs = {"needs": "\n".join(lines), "hung": " ".join(unresponsive), "encryption": facts.api.encryption}
+    needs["runtime"] = facts.kubelet.runtime
     if host.role is Role.API:
         return Script(
-            file="observe/needs.sh", values={**needs, "shared": view.api.shared_files}, timeout_s=timeouts.LOOK_S
+            file="observe/needs.sh", values={**needs, "shared": facts.api.shared_files}, timeout_s=timeouts.LOOK_S
         )
     if etcd is None:
         return None
@@ -49,33 +53,33 @@ def look_at_volume(host: Host, view: HostFacts) -> Script | None:
         "image": etcd.image,
         "full_image": etcd.image and full_name(etcd.image),
         "program": etcd.program,
-        "prefix": view.api.etcd_prefix,
-        "shared": view.api.shared_files,
+        "prefix": facts.api.etcd_prefix,
+        "shared": facts.api.shared_files,
     }
     return Script(file="observe/volume.sh", values=values, timeout_s=timeouts.LOOK_S)
 
 
-def save(view: HostFacts) -> Script:
-    """Take a safety snapshot through etcd's own gateway."""
-    assert view.member.config is not None
-    values = {"member": view.member.config.member_path, **client_values(view.member.config)}
+def save(facts: HostFacts) -> Script:
+    """Return the script that takes a safety snapshot through etcd's HTTP gateway."""
+    assert facts.member.config is not None
+    values = {"member": facts.member.config.member_path, **client_values(facts.member.config)}
     return Script(file="safeguard/take.sh", values=values, timeout_s=timeouts.BACKUP_S)
 
 
 def start(*units: str) -> Exec:
-    """Start the units; do not wait until they are up."""
+    """Return the command that starts the units without waiting for them."""
     return Exec(argv=("systemctl", "start", "--no-block", *units), timeout_s=timeouts.START_UNIT_S, leaves_daemon=True)
 
 
-def controller_pods(view: HostFacts) -> Controllers:
+def controller_pods(facts: HostFacts) -> Controllers:
     """Return the controllers among the host's static pods."""
-    return Controllers(pods=tuple(part.value for part in CONTROLLERS if files_of(view.pods, part)))
+    return Controllers(pods=tuple(part.value for part in CONTROLLERS if files_of(facts.pods, part)))
 
 
 def move(file: str, host: Host, run: str, *files: str) -> Script:
-    """Move manifests of static pods between kubelet's folder and the run's own folder next to it."""
-    folder = host.paths.manifests
-    values = {"manifests": folder, "aside": f"{folder}.kr-{run}", "files": files}
+    """Return the script ``file``, which moves manifests between kubelet's directory and the run's own directory."""
+    directory = host.paths.manifests
+    values = {"manifests": directory, "aside": f"{directory}.kr-{run}", "files": files}
     return Script(file=file, values=values, timeout_s=timeouts.MARK_S)
 
 
@@ -85,7 +89,7 @@ def service(unit: str) -> str:
 
 
 def fault(host: Host, what: str, remedy: str = "") -> Finding:
-    """Make the finding that a host's configuration cannot be read or used."""
+    """Return the blocker for a host whose configuration cannot be read or used."""
     return Finding(
         name="manifest",
         severity=Severity.BLOCK,
@@ -95,22 +99,22 @@ def fault(host: Host, what: str, remedy: str = "") -> Finding:
     )
 
 
-def is_there(view: HostFacts, unit: str) -> bool:
-    """Whether the host has this unit, and it may start."""
-    return view.machine.units.get(unit, "not-found") not in ("not-found", "masked")
+def is_there(facts: HostFacts, unit: str) -> bool:
+    """Return whether the unit exists on the host and is not masked."""
+    return facts.machine.units.get(unit, "not-found") not in ("not-found", "masked")
 
 
-def missing_units(host: Host, view: HostFacts, *needed: str) -> tuple[Finding, ...]:
-    """Make a finding for each of these units that is missing or masked."""
-    found = []
+def missing_units(host: Host, facts: HostFacts, *needed: str) -> tuple[Finding, ...]:
+    """Return a blocker for each of these units that is missing or masked."""
+    findings = []
     for unit in needed:
-        match view.machine.units.get(unit, "not-found"):
+        match facts.machine.units.get(unit, "not-found"):
             case "not-found":
-                found.append(block("units", host.name, f"no unit {unit}", "set `units` in the inventory"))
+                findings.append(block("units", host.name, f"no unit {unit}", "set `units` in the inventory"))
             case "masked":
                 what = f"{unit} is masked: systemd refuses to start it"
-                found.append(block("units", host.name, what, f"systemctl unmask {unit}"))
-    return tuple(found)
+                findings.append(block("units", host.name, what, f"systemctl unmask {unit}"))
+    return tuple(findings)
 
 
 def with_port(server: ApiServerFacts, text: str) -> ApiServerFacts:

@@ -1,7 +1,7 @@
-"""Kublr's control plane: static pods of a kubelet. An agent supervises that kubelet.
+"""Kublr's control plane: static pods of a kubelet that Kublr's agent supervises.
 
-Docker stops its containers when it stops. containerd does not, so it stays up, and the run stops the processes instead:
-without kubelet nothing starts them again.
+Stopping Docker stops its containers. Stopping containerd does not, so the run leaves containerd up and stops the
+processes itself. With kubelet down, nothing restarts them.
 
 Source: the vendor's page "Backup and restore of etcd database", "Manually restoring a snapshot".
 """
@@ -22,72 +22,80 @@ from orchestrator.distros import common, host_files
 from orchestrator.distros.manifest import read_api
 
 AGENT = "/etc/kublr"
-"""The folder of the agent's configuration."""
+"""The directory of the agent's configuration."""
 
 
 class ControlKublr:
-    """Implements ``distros.pair.ControlPart``."""
+    """The ``ControlPlaneSetup`` for Kublr, where the whole control plane starts and stops together with etcd."""
 
     api_apart = False
     ports: tuple[int, ...] = ()
 
     def values(self, host: Host) -> Values:
+        """Return the manifest directory as the value for the host query."""
         return {"manifests": host.paths.manifests}
 
-    def read(self, host: Host, view: HostFacts, facts: Mapping[str, str]) -> HostFacts:
-        api = replace(read_api(view.pods), is_installed=True)  # every master has one, whatever the vendor's pod starts
-        return replace(view, api=api, unfit=(*view.unfit, *unfit(host, view)))
+    def read(self, host: Host, host_facts: HostFacts, facts: Mapping[str, str]) -> HostFacts:
+        """Add the API server to ``host_facts``, with findings for services that the run could not stop."""
+        # Every master has an API server, even if it is not recognized in the vendor's pod.
+        api = replace(read_api(host_facts.pods), is_installed=True)
+        return replace(host_facts, api=api, unfit=(*host_facts.unfit, *unfit(host, host_facts)))
 
     def stop_units(self, host: Host) -> tuple[tuple[str, ...], ...]:
-        # kublr, then kubelet, then Docker: in this order nothing restarts what was stopped.
+        """Return Kublr's agent and then kubelet. In this order, nothing restarts a service that was stopped."""
         return ((common.service(host.units.kublr),), (common.service(host.units.kubelet),))
 
     def down_units(self, host: Host) -> tuple[tuple[str, ...], ...]:
+        """Return Docker's units, or nothing for a runtime whose containers outlive its unit."""
         if host.units.runtime in CRI_RUNTIMES:
             return ()
         # Docker's socket would start Docker again.
         return ((host.units.runtime_socket, common.service(host.units.runtime)),)
 
     def ender(self, host: Host) -> str:
+        """Return kubelet's unit."""
         return common.service(host.units.kubelet)
 
-    def manifests(self, view: HostFacts) -> tuple[str, ...]:
-        return ()  # the manifests stay: kubelet is down
+    def manifests(self, facts: HostFacts) -> tuple[str, ...]:
+        """Return nothing: the manifests stay in place, because kubelet is stopped."""
+        return ()
 
-    def files(self, host: Host, view: HostFacts) -> tuple[str, ...]:
+    def files(self, host: Host, facts: HostFacts) -> tuple[str, ...]:
+        """Return the paths of the agent's and kubelet's configuration and units."""
         units = host_files.of_units(host, common.service(host.units.kublr))
         return (AGENT, *units, *host_files.of_kubelet(host, common.service(host.units.kubelet)))
 
-    def start_api(self, host: Host, view: HostFacts, run: str) -> None:
-        return None
+    def start_api(self, host: Host, facts: HostFacts, run: str) -> None:
+        """Return None, because the API server starts together with etcd."""
 
-    def start_controllers(self, host: Host, view: HostFacts, run: str) -> None:
-        return None
+    def start_controllers(self, host: Host, facts: HostFacts, run: str) -> None:
+        """Return None, because the controllers start together with etcd."""
 
-    def controllers(self, host: Host, view: HostFacts) -> Controllers:
-        return common.controller_pods(view)
+    def controllers(self, host: Host, facts: HostFacts) -> Controllers:
+        """Return the controllers among the host's static pods."""
+        return common.controller_pods(facts)
 
 
-def unfit(host: Host, view: HostFacts) -> Iterator[Finding]:
-    """Find why the run could not stop Kublr's services and the containers of the control plane."""
-    runtime = runtime_unit(host, view)
-    if view.kubelet.running_on and not view.kubelet.runtime:
-        what = f"pods run on {' and on '.join(view.kubelet.running_on)}, and kubelet's settings name neither"
+def unfit(host: Host, facts: HostFacts) -> Iterator[Finding]:
+    """Report what would keep the run from stopping Kublr's services and the control plane's containers."""
+    runtime = runtime_unit(host, facts)
+    if facts.kubelet.running_on and not facts.kubelet.runtime:
+        what = f"pods run on {' and on '.join(facts.kubelet.running_on)}, and kubelet's settings name neither"
         yield block("runtime", host.name, what, "stop the containers of the runtime that kubelet no longer uses")
     elif runtime not in CRI_RUNTIMES:
-        yield from _docker_unfit(host, view, runtime)
-    yield from common.missing_units(host, view, common.service(host.units.kublr), common.service(host.units.kubelet))
+        yield from _check_docker(host, facts, runtime)
+    yield from common.missing_units(host, facts, common.service(host.units.kublr), common.service(host.units.kubelet))
 
 
-def _docker_unfit(host: Host, view: HostFacts, runtime: str) -> Iterator[Finding]:
-    state = view.machine.units.get(f"{runtime}.service", "not-found")
+def _check_docker(host: Host, facts: HostFacts, runtime: str) -> Iterator[Finding]:
+    state = facts.machine.units.get(f"{runtime}.service", "not-found")
     if state == "masked":
-        yield from common.missing_units(host, view, f"{runtime}.service")
-    elif state == "not-found" or "docker" in view.machine.missing_tools:
+        yield from common.missing_units(host, facts, f"{runtime}.service")
+    elif state == "not-found" or "docker" in facts.machine.missing_tools:
         missing = f"the unit {runtime}.service" if state == "not-found" else "the docker command"
         what = f"no container runtime found: nothing shows that containerd runs the pods, and {missing} is missing"
         yield block("runtime", host.name, what, "set `units.runtime` to containerd, or to the name of Docker's unit")
-    if view.machine.live_restore:
+    if facts.machine.live_restore:
         yield block(
             "live-restore",
             host.name,

@@ -1,4 +1,7 @@
-"""The control plane as systemd units. When a unit is stopped, its process has ended; no port needs a check."""
+"""The control plane as systemd units.
+
+Once a unit has stopped, its process has exited, so no ports need to be checked.
+"""
 
 from __future__ import annotations
 
@@ -18,52 +21,67 @@ from orchestrator.distros.unit import read_service
 
 
 class ControlUnits:
-    """Implements ``distros.pair.ControlPart``."""
+    """The ``ControlPlaneSetup`` for components that run as systemd units."""
 
     api_apart = True
     ports: tuple[int, ...] = ()
 
     def values(self, host: Host) -> Values:
+        """Return the API server's unit as the value for the host query."""
         return {"api_unit": common.service(host.units.api_server)}
 
-    def read(self, host: Host, view: HostFacts, facts: Mapping[str, str]) -> HostFacts:
+    def read(self, host: Host, host_facts: HostFacts, facts: Mapping[str, str]) -> HostFacts:
+        """Add the API server to ``host_facts``, with findings if its unit is missing or starts something else."""
         service = read_service("api", facts)
-        argv, words, unit = service.argv, flags(service.argv), common.service(host.units.api_server)
-        server = common.with_port(api_server(words), dict(words).get("secure-port", ""))
-        missing = common.missing_units(host, view, unit) if host.role is Role.API else ()
-        api = replace(server, is_installed=common.is_there(view, unit))
-        named = (*view.named, *service.files, *host_files.named_by(words))
-        return replace(view, api=api, named=named, faults=(*view.faults, *missing, *_is_another(host, unit, argv)))
+        argv, api_flags, unit = service.argv, flags(service.argv), common.service(host.units.api_server)
+        server = common.with_port(api_server(api_flags), dict(api_flags).get("secure-port", ""))
+        missing = common.missing_units(host, host_facts, unit) if host.role is Role.API else ()
+        api = replace(server, is_installed=common.is_there(host_facts, unit))
+        named = (*host_facts.named, *service.files, *host_files.named_by(api_flags))
+        return replace(
+            host_facts,
+            api=api,
+            named=named,
+            faults=(*host_facts.faults, *missing, *_check_api_server_unit(host, unit, argv)),
+        )
 
     def stop_units(self, host: Host) -> tuple[tuple[str, ...], ...]:
-        return () if host.role is Role.WORKER else (_controllers(host), (common.service(host.units.api_server),))
+        """Return the controllers' units and then the API server's unit; nothing for a worker."""
+        return () if host.role is Role.WORKER else (_controller_units(host), (common.service(host.units.api_server),))
 
     def down_units(self, host: Host) -> tuple[tuple[str, ...], ...]:
+        """Return kubelet's unit for a worker, and nothing for other hosts."""
         return ((common.service(host.units.kubelet),),) if host.role is Role.WORKER else ()
 
     def ender(self, host: Host) -> str:
+        """Return an empty string, because systemd stops every component."""
         return ""
 
-    def manifests(self, view: HostFacts) -> tuple[str, ...]:
+    def manifests(self, facts: HostFacts) -> tuple[str, ...]:
+        """Return nothing, because no component is a static pod."""
         return ()
 
-    def files(self, host: Host, view: HostFacts) -> tuple[str, ...]:
-        units = host_files.of_units(host, common.service(host.units.api_server), *_controllers(host))
-        return (*view.named, *units, *host_files.of_kubelet(host, common.service(host.units.kubelet)))
+    def files(self, host: Host, facts: HostFacts) -> tuple[str, ...]:
+        """Return the paths of the units, of the files that they refer to, and of kubelet's configuration."""
+        units = host_files.of_units(host, common.service(host.units.api_server), *_controller_units(host))
+        return (*facts.named, *units, *host_files.of_kubelet(host, common.service(host.units.kubelet)))
 
-    def start_api(self, host: Host, view: HostFacts, run: str) -> Exec | None:
-        return common.start(common.service(host.units.api_server)) if view.api.is_installed else None
+    def start_api(self, host: Host, facts: HostFacts, run: str) -> Exec | None:
+        """Return the command that starts the API server's unit, or None if the host has none."""
+        return common.start(common.service(host.units.api_server)) if facts.api.is_installed else None
 
-    def start_controllers(self, host: Host, view: HostFacts, run: str) -> Exec | None:
-        present = [unit for unit in _controllers(host) if common.is_there(view, unit)]
+    def start_controllers(self, host: Host, facts: HostFacts, run: str) -> Exec | None:
+        """Return the command that starts the controllers' units, or None if the host has none."""
+        present = [unit for unit in _controller_units(host) if common.is_there(facts, unit)]
         return common.start(*present) if present else None
 
-    def controllers(self, host: Host, view: HostFacts) -> Controllers:
-        return Controllers(units=tuple(unit for unit in _controllers(host) if common.is_there(view, unit)))
+    def controllers(self, host: Host, facts: HostFacts) -> Controllers:
+        """Return the controller units that exist on the host."""
+        return Controllers(units=tuple(unit for unit in _controller_units(host) if common.is_there(facts, unit)))
 
 
-def _is_another(host: Host, unit: str, argv: Sequence[str]) -> Iterator[Finding]:
-    """Blocks if the unit starts something else, for example kubelet: the API server would outlive the stop."""
+def _check_api_server_unit(host: Host, unit: str, argv: Sequence[str]) -> Iterator[Finding]:
+    """Block if the unit starts something else, such as kubelet: the real API server would then keep running."""
     if argv and not any("apiserver" in posixpath.basename(word.partition("=")[0]) for word in argv):
         yield block(
             "api-server",
@@ -74,5 +92,5 @@ def _is_another(host: Host, unit: str, argv: Sequence[str]) -> Iterator[Finding]
         )
 
 
-def _controllers(host: Host) -> tuple[str, ...]:
+def _controller_units(host: Host) -> tuple[str, ...]:
     return common.service(host.units.controller_manager), common.service(host.units.scheduler)

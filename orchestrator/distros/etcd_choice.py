@@ -12,7 +12,7 @@ from orchestrator.core.model.finding import Finding, block, warn
 
 
 def choose_etcd(host: Host, pods: Sequence[StaticPod]) -> tuple[list[StaticPod], list[Finding]]:
-    """Return the pods, where a second etcd has no part in the control plane, and the findings about that."""
+    """Return the pods, with any second etcd marked as outside the control plane, and the findings about the choice."""
     etcds = [pod for pod in pods if pod.part is Part.ETCD]
     others = _other_etcds(host, etcds, [flag for pod in pods if pod.part is Part.API_SERVER for flag in pod.flags])
     findings = [_second_etcd(host, pod) for pod in others]
@@ -25,7 +25,7 @@ def choose_etcd(host: Host, pods: Sequence[StaticPod]) -> tuple[list[StaticPod],
 
 
 def _other_etcds(host: Host, etcds: Sequence[StaticPod], api_flags: Sequence[tuple[str, str]]) -> list[StaticPod]:
-    """Return the pods that certainly hold other data than the API server's main etcd."""
+    """Return the etcd pods that are certainly not the API server's main etcd."""
     main, overrides = (
         ports_in(",".join(value for name, value in api_flags if name == flag))
         for flag in ("etcd-servers", "etcd-servers-overrides")
@@ -34,7 +34,7 @@ def _other_etcds(host: Host, etcds: Sequence[StaticPod], api_flags: Sequence[tup
     unused = [pod for pod in etcds if pod.client_ports and pod not in chosen]
     others = unused if chosen else [pod for pod in unused if pod.client_ports & overrides]
     declared = [pod for pod in etcds if pod.data == host.paths.data and pod not in others]
-    if declared:  # a pod on the same ports is a copy that competes with it, not a second etcd
+    if declared:  # a pod on the same ports is a competing copy, not a second etcd
         others += [pod for pod in etcds if pod not in others and not pod.client_ports & declared[0].client_ports]
     return [pod for pod in others if pod not in declared]
 

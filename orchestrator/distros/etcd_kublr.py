@@ -1,6 +1,6 @@
-"""Kublr's etcd: a static pod that contains the vendor's agent. The agent can restore when the pod starts.
+"""Kublr's etcd: a static pod that contains the vendor's agent, which can restore a snapshot when the pod starts.
 
-Source: the vendor's page "Backup and restore of etcd database". Next to each fact is the name of its section.
+Source: the vendor's page "Backup and restore of etcd database".
 """
 
 from __future__ import annotations
@@ -25,76 +25,90 @@ FACTS = {"lib/pod_facts.sh": "kublr_validate open_to_agent"}
 
 
 class EtcdKublr:
-    """Implements ``distros.pair.EtcdPart``."""
+    """The ``EtcdSetup`` for Kublr, whose agent takes snapshots, restores them and replaces members."""
 
     aided = True
 
     def values(self, host: Host) -> Values:
+        """Return the paths of the manifests and of the agent as the values for the host query."""
         return {"manifests": host.paths.manifests, "agent": host.paths.kublr}
 
-    def read(self, host: Host, view: HostFacts, facts: Mapping[str, str]) -> HostFacts:
-        view = read_member(host, view, facts)
-        if view.member.config is None:
-            return view
-        if parts := parse_open_parts(facts.get("open_to_agent", "")):
-            return replace(view, unfit=(*view.unfit, _open_agent(host, parts)))
-        other = _etcd_storage_path(facts.get("kublr_validate", ""))
-        return replace(view, member=replace(view.member, other_source="`kublr validate`", other_data=other))
+    def read(self, host: Host, host_facts: HostFacts, facts: Mapping[str, str]) -> HostFacts:
+        """Add the member to ``host_facts``, with the data path that `kublr validate` reports as a cross-check."""
+        host_facts = read_member(host, host_facts, facts)
+        if host_facts.member.config is None:
+            return host_facts
+        if unsafe_paths := parse_open_parts(facts.get("open_to_agent", "")):
+            return replace(host_facts, unfit=(*host_facts.unfit, _unsafe_agent_finding(host, unsafe_paths)))
+        agent_data_path = _etcd_storage_path(facts.get("kublr_validate", ""))
+        return replace(
+            host_facts, member=replace(host_facts.member, other_source="`kublr validate`", other_data=agent_data_path)
+        )
 
     def units(self, host: Host) -> tuple[tuple[str, ...], ...]:
-        return ()  # etcd is a pod
+        """Return nothing, because etcd is a pod."""
+        return ()
 
-    def manifests(self, view: HostFacts) -> tuple[str, ...]:
-        return ()  # the manifests stay: kubelet is down
+    def manifests(self, facts: HostFacts) -> tuple[str, ...]:
+        """Return nothing: the manifest stays in place, because kubelet is stopped."""
+        return ()
 
-    def files(self, host: Host, view: HostFacts) -> tuple[str, ...]:
-        return host_files.of_member(view)
+    def files(self, host: Host, facts: HostFacts) -> tuple[str, ...]:
+        """Return the paths of the member's certificates and keys."""
+        return host_files.of_member(facts)
 
-    def start(self, host: Host, view: HostFacts) -> Exec:
-        # "no need to manually start" kubelet and Docker: the agent does that.
+    def start(self, host: Host, facts: HostFacts) -> Exec:
+        """Return the command that starts Kublr's agent.
+
+        The agent starts kubelet and Docker: the vendor's page says that there is "no need to manually start" them.
+        """
         return common.start(common.service(host.units.kublr))
 
     def specification(self, host: Host) -> Script | None:
+        """Return the script that prints the agent's cluster specification, which may contain secrets."""
         return Script(file="backup/specification.sh", values={"agent": host.paths.kublr}, timeout_s=timeouts.LOOK_S)
 
-    def take_snapshot(self, host: Host, view: HostFacts) -> Script:
+    def take_snapshot(self, host: Host, facts: HostFacts) -> Script:
+        """Return the script that takes a safety snapshot with the agent."""
         return Script(file="safeguard/take.sh", values={"agent": host.paths.kublr}, timeout_s=timeouts.BACKUP_S)
 
-    def schedule(self, host: Host, view: HostFacts, snapshot: str, sha256: str) -> Script:
-        assert view.member.config is not None
+    def schedule(self, host: Host, facts: HostFacts, snapshot: str, sha256: str) -> Script:
+        """Return the script that makes the agent restore the snapshot at etcd's next start."""
+        assert facts.member.config is not None
         return Script(
             file="commit/schedule.sh",
             values={
                 "agent": host.paths.kublr,
                 "snapshot": snapshot,
-                "member": view.member.config.member_path,
-                "data": view.member.config.data,
+                "member": facts.member.config.member_path,
+                "data": facts.member.config.data,
                 "sha256": sha256,
             },
             timeout_s=timeouts.COPY_S,
         )
 
-    def replace_member(self, view: HostFacts) -> tuple[str, Script]:
-        assert view.member.config is not None
-        data = view.member.config.data
+    def replace_member(self, facts: HostFacts) -> tuple[str, Script]:
+        """Return the title and script of the step that makes the agent reinitialize the member."""
+        assert facts.member.config is not None
+        data = facts.member.config.data
         title = f"write `reinitialize` to {data}/command, and wait until the pod has carried it out"
         return title, Script(file="commit/reinit.sh", values={"data": data}, timeout_s=timeouts.MARK_S)
 
 
-def _open_agent(host: Host, parts: tuple[str, ...]) -> Finding:
-    what = f"others than root can change {host.paths.kublr}: it does not run as root"
-    remedy = f"check that it is still the vendor's program, then run there as root: {give_to_root(parts)}"
+def _unsafe_agent_finding(host: Host, unsafe_paths: tuple[str, ...]) -> Finding:
+    what = f"users other than root can change {host.paths.kublr}, so it will not be run as root"
+    remedy = f"check that it is still the vendor's binary, then run there as root: {give_to_root(unsafe_paths)}"
     return block("agent-program", host.name, what, remedy)
 
 
 def _etcd_storage_path(stream: str) -> str:
     """Read etcd_storage.path from `kublr validate`, a YAML stream; the last document that has it wins."""
-    found = ""
+    path = ""
     try:
         for document in read_documents(stream):
             storage: Any = document.get("etcd_storage") if isinstance(document, dict) else None
             if isinstance(storage, dict) and storage.get("path"):
-                found = posixpath.normpath(str(storage["path"]))
+                path = posixpath.normpath(str(storage["path"]))
     except ValueError:
-        return found
-    return found
+        return path
+    return path

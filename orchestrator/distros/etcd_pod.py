@@ -20,27 +20,33 @@ from orchestrator.distros.without_agent import WithoutAgent
 
 
 class EtcdPod(WithoutAgent):
-    """Implements ``distros.pair.EtcdPart``."""
+    """The ``EtcdSetup`` for a static pod, as kubeadm installs it."""
 
     def values(self, host: Host) -> Values:
+        """Return the manifest directory as the value for the host query."""
         return {"manifests": host.paths.manifests}
 
-    def read(self, host: Host, view: HostFacts, facts: Mapping[str, str]) -> HostFacts:
-        view = read_member(host, view, facts, volume=None)
-        config = view.member.config
+    def read(self, host: Host, host_facts: HostFacts, facts: Mapping[str, str]) -> HostFacts:
+        """Add the member from etcd's manifest to ``host_facts``, or a fault if the manifest cannot be read."""
+        host_facts = read_member(host, host_facts, facts, volume=None)
+        config = host_facts.member.config
         if config is None:
-            return view
-        # kubeadm lists only members that existed when this one joined
-        return replace(view, member=replace(view.member, config=replace(config, lists_all=False)))
+            return host_facts
+        # kubeadm lists only the members that existed when this one joined.
+        return replace(host_facts, member=replace(host_facts.member, config=replace(config, lists_all=False)))
 
     def units(self, host: Host) -> tuple[tuple[str, ...], ...]:
+        """Return nothing, because etcd is a pod."""
         return ()
 
-    def manifests(self, view: HostFacts) -> tuple[str, ...]:
-        return files_of(view.pods, Part.ETCD)
+    def manifests(self, facts: HostFacts) -> tuple[str, ...]:
+        """Return the file name of etcd's manifest."""
+        return files_of(facts.pods, Part.ETCD)
 
-    def files(self, host: Host, view: HostFacts) -> tuple[str, ...]:
-        return (*host_files.of_member(view), *view.named)
+    def files(self, host: Host, facts: HostFacts) -> tuple[str, ...]:
+        """Return the paths of the member's certificates, keys and configuration files."""
+        return (*host_files.of_member(facts), *facts.named)
 
-    def start(self, host: Host, view: HostFacts) -> Exec:
+    def start(self, host: Host, facts: HostFacts) -> Exec:
+        """Return the command that starts kubelet, which then starts etcd's pod."""
         return common.start(common.service(host.units.kubelet))

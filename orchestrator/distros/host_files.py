@@ -1,6 +1,6 @@
-"""The files with which a new machine becomes this master: configuration, certificates and keys. Pure.
+"""The files that are needed to rebuild a master on a new machine: its configuration, certificates and keys.
 
-Data is not among them, nor programs: packages bring those.
+etcd's data is not included, and neither are binaries, which come from packages.
 """
 
 from __future__ import annotations
@@ -17,53 +17,69 @@ READ = (
     *("cert-file", "key-file", "ca-file", "certfile", "keyfile", "cafile", "config-file", "policy-file", "auth-file"),
     *("kubeconfig", "-config", "-certificate", "-key"),
 )
-"""Ends of flags that name a file to read (Kubernetes, command line references)."""
+"""Suffixes of the flags that name an input file (Kubernetes, command line references)."""
 
 KUBERNETES = "/etc/kubernetes"
 KUBELET = "/var/lib/kubelet"
-_OF_KUBELET = ("config.yaml", "instance-config.yaml", "kubeadm-flags.env", "pki")
-"""What kubelet reads from its folder; the rest there are volumes of pods (Kubernetes documentation, "Configuring each
-kubelet in your cluster using kubeadm")."""
-_OWN_FOLDER = re.compile("etcd|kube")
+_KUBELET_CONFIG_FILES = ("config.yaml", "instance-config.yaml", "kubeadm-flags.env", "pki")
+"""kubelet's configuration in its directory, which otherwise holds the pods' volumes (Kubernetes documentation,
+"Configuring each kubelet in your cluster using kubeadm")."""
+_CLUSTER_DIRECTORY = re.compile("etcd|kube")
 
 
 def of_units(host: Host, *units: str) -> tuple[str, ...]:
-    """The files and drop-ins of these units, as far as the operator's tools have written them."""
-    return tuple(f"{host.paths.units}/{unit}{end}" for unit in units for end in ("", ".d"))
+    """Return the paths of these units' files and drop-ins in the directory for locally installed units."""
+    return tuple(f"{host.paths.units}/{unit}{suffix}" for unit in units for suffix in ("", ".d"))
 
 
 def of_kubelet(host: Host, unit: str) -> tuple[str, ...]:
-    """The configuration of kubelet, kubeadm and the static pods."""
-    folder = posixpath.dirname(host.paths.manifests)
-    above = folder if _OWN_FOLDER.search(folder) else host.paths.manifests
+    """Return the paths of the configuration of kubelet, kubeadm and the static pods."""
+    directory = posixpath.dirname(host.paths.manifests)
+    config_directory = directory if _CLUSTER_DIRECTORY.search(directory) else host.paths.manifests
     defaults = ("/etc/default/kubelet", "/etc/sysconfig/kubelet")
-    return (KUBERNETES, above, *(f"{KUBELET}/{name}" for name in _OF_KUBELET), *defaults, *of_units(host, unit))
+    return (
+        KUBERNETES,
+        config_directory,
+        *(f"{KUBELET}/{name}" for name in _KUBELET_CONFIG_FILES),
+        *defaults,
+        *of_units(host, unit),
+    )
 
 
-def of_member(view: HostFacts) -> tuple[str, ...]:
-    """The certificates and keys of the member."""
-    etcd = view.member.config
+def of_member(facts: HostFacts) -> tuple[str, ...]:
+    """Return the paths of the member's certificates and keys."""
+    etcd = facts.member.config
     all_tls = (etcd.peer_tls, etcd.client_tls, *etcd.server_files) if etcd else ()
     return tuple(path for tls in all_tls for path in (tls.ca, tls.cert, tls.key))
 
 
 def named_by(words: Words) -> tuple[str, ...]:
-    """The files that a command line names to read."""
+    """Return the input files that these flags refer to."""
     return tuple(value for name, value in words if value.startswith("/") and name.endswith(READ))
 
 
-def together(paths: Iterable[str], view: HostFacts) -> tuple[str, ...]:
-    """Files and folders, none within another. The folder of a file comes along if it is the cluster's own: the key of a
-    certificate authority is there, and no flag names it."""
-    found = sorted(
-        {posixpath.normpath(whole) for path in paths if path[:1] == "/" for whole in _with_folder(path, view)}
+def together(paths: Iterable[str], facts: HostFacts) -> tuple[str, ...]:
+    """Add the cluster's own parent directories to the paths, then drop every path that lies inside another.
+
+    A parent directory is added if its path mentions etcd or kube and it holds no data. The CA's key is usually in such
+    a directory, and no flag refers to it.
+    """
+    normalized = sorted(
+        {
+            posixpath.normpath(included)
+            for path in paths
+            if path[:1] == "/"
+            for included in _with_cluster_directory(path, facts)
+        }
     )
-    return tuple(path for path in found if not any(path.startswith(f"{other}/") for other in found))
+    return tuple(path for path in normalized if not any(path.startswith(f"{other}/") for other in normalized))
 
 
-def _with_folder(path: str, view: HostFacts) -> Iterator[str]:
+def _with_cluster_directory(path: str, facts: HostFacts) -> Iterator[str]:
     yield path
-    folder, etcd = posixpath.dirname(path), view.member.config
-    data = (KUBELET, *((etcd.data, etcd.member_path, etcd.wal_dir) if etcd else ()))
-    if _OWN_FOLDER.search(folder) and not any(f"{it}/".startswith(f"{folder}/") for it in data if it):
-        yield folder
+    directory, etcd = posixpath.dirname(path), facts.member.config
+    data_paths = (KUBELET, *((etcd.data, etcd.member_path, etcd.wal_dir) if etcd else ()))
+    if _CLUSTER_DIRECTORY.search(directory) and not any(
+        f"{data_path}/".startswith(f"{directory}/") for data_path in data_paths if data_path
+    ):
+        yield directory

@@ -1,4 +1,4 @@
-"""YAML from hosts. Whatever a text contains, reading it takes little time and memory. Pure."""
+"""Parse YAML from hosts in bounded time and memory, whatever the text contains."""
 
 from __future__ import annotations
 
@@ -7,30 +7,32 @@ from typing import Any
 
 import yaml
 
-_LOADER: Any = getattr(yaml, "CSafeLoader", yaml.SafeLoader)  # the one in C is ten times as fast
-_SIZE_MAX, _VALUE_SIZE = 2 << 20, 20
-"""The size of a document is its characters, and some more for each value, with all that its anchors repeat."""
-_REPEATED_MAX = 1 << 16
-_DEPTH_MAX = 100
+_LOADER: Any = getattr(yaml, "CSafeLoader", yaml.SafeLoader)  # the C loader is ten times as fast
+_MAX_SIZE, _VALUE_SIZE = 2 << 20, 20
+"""A document's size is its number of characters plus a fixed amount for each value, with all aliases expanded."""
+_MAX_REPEATED = 1 << 16
+_MAX_DEPTH = 100
 
 
 def read_documents(text: str) -> Iterator[Any]:
     """Yield the documents of a text. Raises ValueError."""
     try:
         documents = yaml.load_all(text, _LOADER)
-        for _ in _small_documents(text):
+        for _ in _check_document_sizes(text):
             yield next(documents)
     # PyYAML's constructors raise the last three for a tag that does not fit its value: `!!bool x`
     except (yaml.YAMLError, ValueError, RecursionError, LookupError, AttributeError, TypeError) as error:
         raise ValueError(" ".join(str(error).split())[:200]) from error
 
 
-def _small_documents(text: str) -> Iterator[None]:
-    """Yield at the end of each document, of which nothing is built yet.
+def _check_document_sizes(text: str) -> Iterator[None]:
+    """Scan the text without building any values, and yield at the end of each document.
 
-    Raises ValueError if a few lines stand for gigabytes: an anchor may repeat or merge parts that repeat others.
+    Raises ValueError if a document is too large or too deep. Nested aliases can expand a few lines to gigabytes.
     """
-    size, repeated, begun, anchors = 0, 0, list[tuple[str | None, int]](), dict[str | None, int]()
+    size = repeated = 0
+    open_collections: list[tuple[str | None, int]] = []
+    anchors: dict[str | None, int] = {}
     for event in yaml.parse(text, _LOADER):
         match event:
             case yaml.AliasEvent():
@@ -40,16 +42,16 @@ def _small_documents(text: str) -> Iterator[None]:
                 anchors[event.anchor] = _VALUE_SIZE + len(event.value)
                 size += anchors[event.anchor]
             case yaml.CollectionStartEvent():
-                begun.append((event.anchor, size))
-                anchors[event.anchor] = _SIZE_MAX  # within itself it has no end
+                open_collections.append((event.anchor, size))
+                anchors[event.anchor] = _MAX_SIZE  # an alias inside its own collection expands forever
                 size += _VALUE_SIZE
             case yaml.CollectionEndEvent():
-                anchor, before = begun.pop()
-                anchors[anchor] = size - before
+                anchor, size_at_start = open_collections.pop()
+                anchors[anchor] = size - size_at_start
             case yaml.DocumentEndEvent():
                 yield
                 size, anchors = 0, {}
-        if size > _SIZE_MAX or repeated > _REPEATED_MAX:
+        if size > _MAX_SIZE or repeated > _MAX_REPEATED:
             raise ValueError("it is too large, or its anchors repeat too much")
-        if len(begun) > _DEPTH_MAX:
-            raise ValueError(f"its nesting depth is more than {_DEPTH_MAX}")
+        if len(open_collections) > _MAX_DEPTH:
+            raise ValueError(f"its nesting depth is more than {_MAX_DEPTH}")

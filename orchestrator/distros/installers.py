@@ -10,11 +10,11 @@ from collections.abc import Iterable
 from orchestrator.core.inventory.ansible_groups import Groups
 
 USUAL = "kubeadm"
-"""What kubespray, kubeone and most others make their clusters with."""
+"""The distribution that kubespray, kubeone and most other installers build on."""
 
 
 def guess_from_ansible(inventory: Groups) -> tuple[str, str]:
-    """Return a distribution and the reason, from the names of groups and variables."""
+    """Return the likely distribution and the reason for the guess, from an Ansible inventory's groups and variables."""
     layers = [*inventory.hosts.values(), *(group.variables | group.from_files for group in inventory.groups.values())]
     if "ex_lb" in inventory.groups or any("k8s_nodename" in layer or "CLUSTER_NETWORK" in layer for layer in layers):
         return "systemd", "the file looks like kubeasz's"
@@ -24,7 +24,7 @@ def guess_from_ansible(inventory: Groups) -> tuple[str, str]:
 
 
 def guess_from_labels(labels: Iterable[str]) -> tuple[str, str]:
-    """Return a distribution and the reason, from the names of the Nodes' labels."""
+    """Return the likely distribution and the reason for the guess, from the names of the Nodes' labels."""
     if any(label.startswith("kublr.io/") for label in labels):
         return "kublr", "the Nodes have Kublr's labels"
     return USUAL, "the Nodes do not name one"

@@ -1,4 +1,4 @@
-"""The members and API servers that static pods run, from their manifests. Pure."""
+"""Read the configuration of etcd and of the API server from static pod manifests."""
 
 from __future__ import annotations
 
@@ -19,27 +19,33 @@ from orchestrator.distros.settings import READ, api_server, certificates_in, dat
 from orchestrator.distros.static_pods import configurations, manifests
 
 
-def read_member(host: Host, view: HostFacts, facts: Mapping[str, str], *, volume: str | None = "data") -> HostFacts:
-    """The view with the member that a static pod runs. What cannot be read is among the view's faults. ``volume`` is as
-    for ``parse_manifest``."""
-    if any(fault.name == "etcd-ambiguous" for fault in view.faults):
-        return view
-    found = next((pod for pod in view.pods if pod.part is Part.ETCD), None)
-    if found is None:
+def read_member(
+    host: Host, host_facts: HostFacts, facts: Mapping[str, str], *, volume: str | None = "data"
+) -> HostFacts:
+    """Return ``host_facts`` with the member from etcd's manifest, or with a fault if the manifest cannot be read.
+
+    ``volume`` has the same meaning as in ``parse_manifest``.
+    """
+    if any(fault.name == "etcd-ambiguous" for fault in host_facts.faults):
+        return host_facts
+    etcd_pod = next((pod for pod in host_facts.pods if pod.part is Part.ETCD), None)
+    if etcd_pod is None:
         what = f"no file in {host.paths.manifests} runs etcd"
-        return replace(view, faults=(*view.faults, fault(host, what)))
-    text, paths, files = manifests(facts)[found.path], host.paths, configurations(facts)
+        return replace(host_facts, faults=(*host_facts.faults, fault(host, what)))
+    text, paths, files = manifests(facts)[etcd_pod.path], host.paths, configurations(facts)
     try:
         config = parse_manifest(
-            text, path=found.path, certificates=paths.certificates, data=paths.data, volume=volume, files=files
+            text, path=etcd_pod.path, certificates=paths.certificates, data=paths.data, volume=volume, files=files
         )
     except ManifestError as error:
         remedy = "correct the file, or set `paths.data` for this host in the inventory"
-        return replace(view, faults=(*view.faults, fault(host, str(error), remedy)))
-    # A plan names the files that it moves: it is valid only while these are the same.
-    bound = [text, sorted((pod.file, pod.part) for pod in view.pods if pod.part), *sorted(files.items())]
-    sha256 = hashlib.sha256(json.dumps(bound).encode()).hexdigest()
-    return replace(view, named=(*view.named, *files), member=MemberFacts(config=config, manifest_sha256=sha256))
+        return replace(host_facts, faults=(*host_facts.faults, fault(host, str(error), remedy)))
+    # A plan names the files that it moves, so it is valid only while they are unchanged.
+    hashed = [text, sorted((pod.file, pod.part) for pod in host_facts.pods if pod.part), *sorted(files.items())]
+    sha256 = hashlib.sha256(json.dumps(hashed).encode()).hexdigest()
+    return replace(
+        host_facts, named=(*host_facts.named, *files), member=MemberFacts(config=config, manifest_sha256=sha256)
+    )
 
 
 def parse_manifest(
@@ -51,16 +57,22 @@ def parse_manifest(
     volume: str | None = "data",
     files: Mapping[str, str] | None = None,
 ) -> EtcdConfig:
-    """Parse the etcd pod's manifest -> its configuration, with paths of the host.
+    """Parse the manifest of an etcd pod into its configuration, with paths on the host. Raises ManifestError.
 
-    ``path`` is the manifest's, for messages. ``certificates`` and ``data`` are the inventory's own values; they
-    override the paths of the manifest. ``volume`` is the name of the data volume; without a name the data volume is
-    the folder that --data-dir maps to. ``files`` has configuration files by path. Raises ManifestError.
+    Args:
+        text: The manifest.
+        path: The manifest's path, for messages.
+        certificates: The certificate directory from the inventory, which overrides the manifest.
+        data: The data path from the inventory, which overrides the manifest.
+        volume: The name of the data volume. If None, the data volume is the directory that --data-dir maps to.
+        files: The text of etcd's configuration files, by path.
     """
     pod = parse_pod(text, path)
     container = pod.container(Part.ETCD, path)
     settings = _settings(container, files or {}, path)
-    root, member_path = _data(pod, container, settings, path, volume) if data is None else (data, f"{data}/member")
+    root, member_path = (
+        _data_paths(pod, container, settings, path, volume) if data is None else (data, f"{data}/member")
+    )
     config = etcd_config(
         settings,
         path,
@@ -75,33 +87,33 @@ def parse_manifest(
     return replace(config, seeks_member=data is None and "data-dir" not in settings)
 
 
-def _data(
+def _data_paths(
     pod: Pod, container: Container, settings: Mapping[str, str], path: str, volume: str | None
 ) -> tuple[str, str]:
-    """Return the data volume and the member's folder, as paths of the host. Raises ManifestError."""
+    """Return the paths of the data volume and of the member directory on the host. Raises ManifestError."""
     if volume and volume not in pod.volumes:  # vendor's page, "Addendum: locating etcd data volume"
         raise ManifestError(f"{path}: no volume named `{volume}` with a `hostPath.path` in `spec.volumes`")
-    if volume and "data-dir" not in settings:  # a script may choose the folder when the pod starts
+    if volume and "data-dir" not in settings:  # a script may choose the directory when the pod starts
         return pod.volumes[volume], f"{pod.volumes[volume]}/member"
-    inside = data_directory(settings, container.working_directory)
-    found = container.mounted(inside)
-    if not found:
-        raise ManifestError(f"{path}: etcd's --data-dir={inside} is in no volume with a `hostPath`; set `paths.data`")
-    return pod.volumes[volume] if volume else found, f"{found}/member"
+    data_dir = data_directory(settings, container.working_directory)
+    host_dir = container.mounted(data_dir)
+    if not host_dir:
+        raise ManifestError(f"{path}: etcd's --data-dir={data_dir} is in no volume with a `hostPath`; set `paths.data`")
+    return pod.volumes[volume] if volume else host_dir, f"{host_dir}/member"
 
 
 def _settings(container: Container, files: Mapping[str, str], path: str) -> dict[str, str]:
-    """Return etcd's settings. Raises ManifestError if one that is needed is only known when the pod starts."""
+    """Return etcd's settings. Raises ManifestError if a needed setting is not known until the pod starts."""
     settings = container.effective_settings(files, path)
     for name in READ:
         if re.search(r"\$[\w({]", settings.get(name, "")):
-            why = "set by `valueFrom` or by a script: write the value itself there"
-            raise ManifestError(f"{path}: etcd's --{name} is {settings[name]}, {why}")
+            explanation = "set by `valueFrom` or by a script: write the value itself there"
+            raise ManifestError(f"{path}: etcd's --{name} is {settings[name]}, {explanation}")
     return settings
 
 
 def read_api(pods: Iterable[StaticPod]) -> ApiServerFacts:
-    """The API server among the static pods: its port, and the settings that all masters must share."""
+    """Return the port and settings of the API server among the static pods."""
     server = next((pod for pod in pods if pod.part is Part.API_SERVER), None)
     if server is None:
         return ApiServerFacts(is_installed=False)

@@ -1,7 +1,7 @@
-"""A distribution as a pair: how etcd is installed, and what runs the control plane. The two vary independently.
+"""A distribution as a pair of independent parts: how etcd is installed, and how the control plane is installed.
 
-kubespray, for example, runs etcd as a unit and the API servers as static pods. Nothing outside ``distros/`` asks
-which part a distribution has.
+kubespray, for example, runs etcd as a unit and the API servers as static pods. Code outside ``distros`` does not depend
+on which parts a distribution has.
 """
 
 from __future__ import annotations
@@ -36,48 +36,48 @@ class EtcdPart(Protocol):
         """Return the values that `observe/host.sh` needs to find this master's etcd."""
         ...
 
-    def read(self, host: Host, view: HostFacts, facts: Mapping[str, str]) -> HostFacts:
-        """Add the member to the view; add what cannot be read to the view's faults."""
+    def read(self, host: Host, host_facts: HostFacts, facts: Mapping[str, str]) -> HostFacts:
+        """Return ``host_facts`` with the member added, or with faults that explain why it cannot be read."""
         ...
 
     def units(self, host: Host) -> tuple[tuple[str, ...], ...]:
-        """Return the units to stop and hold for etcd alone."""
+        """Return the groups of units that run only etcd, which a run stops and keeps stopped."""
         ...
 
-    def manifests(self, view: HostFacts) -> tuple[str, ...]:
-        """Return the files of its static pods that the run moves away and back."""
+    def manifests(self, facts: HostFacts) -> tuple[str, ...]:
+        """Return the file names of etcd's manifests that a run moves away and back."""
         ...
 
-    def files(self, host: Host, view: HostFacts) -> tuple[str, ...]:
-        """Return the paths of its configuration, certificates and keys; some may be missing."""
+    def files(self, host: Host, facts: HostFacts) -> tuple[str, ...]:
+        """Return the paths of etcd's configuration, certificates and keys. Some may not exist."""
         ...
 
-    def start(self, host: Host, view: HostFacts) -> Exec:
-        """Start etcd, or the unit that starts everything else; return before it is up."""
+    def start(self, host: Host, facts: HostFacts) -> Exec:
+        """Return the command that starts etcd, or the unit that starts everything else, without waiting for it."""
         ...
 
     def specification(self, host: Host) -> Script | None:
-        """Print the cluster's specification as a vendor's agent has it; None without one. It may have secrets."""
+        """Return the script that prints the agent's cluster specification, which may contain secrets, or None."""
         ...
 
-    def take_snapshot(self, host: Host, view: HostFacts) -> Script:
-        """Take a safety snapshot from a member that still answers."""
+    def take_snapshot(self, host: Host, facts: HostFacts) -> Script:
+        """Return the script that takes a safety snapshot of a running member."""
         ...
 
-    def schedule(self, host: Host, view: HostFacts, snapshot: str, sha256: str) -> Script:
-        """Make the vendor's agent restore at the next start of etcd."""
+    def schedule(self, host: Host, facts: HostFacts, snapshot: str, sha256: str) -> Script:
+        """Return the script that makes the vendor's agent restore the snapshot at etcd's next start."""
         ...
 
-    def replace_member(self, view: HostFacts) -> tuple[str, Script]:
-        """Make the vendor's agent discard this member and join it again."""
+    def replace_member(self, facts: HostFacts) -> tuple[str, Script]:
+        """Return the title and script of the step in which the vendor's agent discards and rejoins this member."""
         ...
 
 
 class ControlPart(Protocol):
-    """How API server, controller-manager and scheduler are installed."""
+    """How the API server, controller-manager and scheduler are installed."""
 
     api_apart: bool
-    """Whether API servers may have hosts of their own."""
+    """Whether API servers may run on hosts that have no etcd member."""
 
     ports: tuple[int, ...]
     """The ports of controller-manager and scheduler, if they are stopped separately from the runtime."""
@@ -86,46 +86,49 @@ class ControlPart(Protocol):
         """Return the values that `observe/host.sh` needs to find this host's API server."""
         ...
 
-    def read(self, host: Host, view: HostFacts, facts: Mapping[str, str]) -> HostFacts:
-        """Add the API server to the view; add what is missing to the view's ``faults`` or ``unfit``."""
+    def read(self, host: Host, host_facts: HostFacts, facts: Mapping[str, str]) -> HostFacts:
+        """Return ``host_facts`` with the API server added, and with findings for anything that is missing."""
         ...
 
     def stop_units(self, host: Host) -> tuple[tuple[str, ...], ...]:
-        """Return the units to stop and hold before etcd ends, in the order of stopping."""
+        """Return the groups of units to stop before etcd, in stop order."""
         ...
 
     def down_units(self, host: Host) -> tuple[tuple[str, ...], ...]:
-        """Return the units to stop and hold after etcd's own, in the order of stopping."""
+        """Return the groups of units to stop after etcd's own units, in stop order."""
         ...
 
     def ender(self, host: Host) -> str:
-        """Return the unit that ends the containers of static pods; empty if there is none."""
+        """Return the unit that stops the containers of static pods, or an empty string if there is none."""
         ...
 
-    def manifests(self, view: HostFacts) -> tuple[str, ...]:
-        """Return the files of its static pods that the run moves away and back."""
+    def manifests(self, facts: HostFacts) -> tuple[str, ...]:
+        """Return the file names of the control plane's manifests that a run moves away and back."""
         ...
 
-    def files(self, host: Host, view: HostFacts) -> tuple[str, ...]:
-        """Return the paths of its configuration, certificates and keys; some may be missing."""
+    def files(self, host: Host, facts: HostFacts) -> tuple[str, ...]:
+        """Return the paths of the control plane's configuration, certificates and keys. Some may not exist."""
         ...
 
-    def start_api(self, host: Host, view: HostFacts, run: str) -> Exec | Script | None:
-        """Start the API server; None if it starts together with etcd."""
+    def start_api(self, host: Host, facts: HostFacts, run: str) -> Exec | Script | None:
+        """Return the command that starts the API server, or None if it starts together with etcd."""
         ...
 
-    def start_controllers(self, host: Host, view: HostFacts, run: str) -> Exec | Script | None:
-        """Start controller-manager and scheduler; None if they start together with etcd."""
+    def start_controllers(self, host: Host, facts: HostFacts, run: str) -> Exec | Script | None:
+        """Return the command that starts controller-manager and scheduler, or None if they start together with etcd."""
         ...
 
-    def controllers(self, host: Host, view: HostFacts) -> Controllers:
+    def controllers(self, host: Host, facts: HostFacts) -> Controllers:
         """Return how the host runs controller-manager and scheduler."""
         ...
 
 
 @dataclass(frozen=True, slots=True)
 class Pair:
-    """Implements ``core.hosts.distro.Distro``."""
+    """A ``Distro`` that delegates to an ``EtcdSetup`` and a ``ControlPlaneSetup``.
+
+    ``Distro`` documents the members in full. ``renewal`` is the command that renews the control plane's certificates.
+    """
 
     etcd: EtcdPart
     control: ControlPart
@@ -136,18 +139,23 @@ class Pair:
 
     @property
     def aided(self) -> bool:
+        """Whether a vendor's agent can do the restore."""
         return self.etcd.aided
 
     @property
     def api_apart(self) -> bool:
+        """Whether API servers may run on hosts that have no etcd member."""
         return self.control.api_apart
 
     @property
     def controller_ports(self) -> tuple[int, ...]:
+        """The ports of controller-manager and scheduler, if they are stopped separately from the runtime."""
         return self.control.ports
 
     def look_at_host(self, host: Host) -> Script:
-        # The runtime is not known yet, and the answer must be the same once it is: a saved plan compares it.
+        """Return the first query, with the values of the parts that apply to the host's role."""
+        # Always query Docker's units. The runtime is not known at first, and a saved plan compares this output with
+        # that of a later query, so the output must not depend on the runtime.
         docker = host.units.model_copy(update={"runtime": DOCKER})
         probed = host.model_copy(update={"units": docker}) if host.units.runtime in CRI_RUNTIMES else host
         units = tuple(unit for group in (*self.stop_units(probed), *self.down_units(probed)) for unit in group)
@@ -158,66 +166,84 @@ class Pair:
         return Script(file="observe/host.sh", values=values, timeout_s=timeouts.LOOK_S)
 
     def read_host(self, host: Host, facts: dict[str, str], clock_offset_s: float) -> HostFacts:
-        view = parse_host.read_basics(host, facts, clock_offset_s)
+        """Parse the output of the first query: the machine, its static pods, its API server and its member."""
+        host_facts = parse_host.read_basics(host, facts, clock_offset_s)
         if host.role is Role.WORKER:
-            return replace(view, restart_ends_pods=self.restart_ends_pods)
+            return replace(host_facts, restart_ends_pods=self.restart_ends_pods)
         pods, findings = read_pods(host, facts)
-        view = replace(view, pods=pods, faults=findings, renewal=self.renewal if pods else ())
-        view = self.control.read(host, view, facts)
-        return self.etcd.read(host, view, facts) if host.role in MEMBER_ROLES else view
+        host_facts = replace(host_facts, pods=pods, faults=findings, renewal=self.renewal if pods else ())
+        host_facts = self.control.read(host, host_facts, facts)
+        return self.etcd.read(host, host_facts, facts) if host.role in MEMBER_ROLES else host_facts
 
-    def look_at_volume(self, host: Host, view: HostFacts) -> Script | None:
-        return common.look_at_volume(host, view)
+    def look_at_volume(self, host: Host, facts: HostFacts) -> Script | None:
+        """Return the second query, which examines the data volume, or None if the volume is unknown."""
+        return common.look_at_volume(host, facts)
 
-    def read_volume(self, view: HostFacts, facts: dict[str, str]) -> HostFacts:
-        return parse_host.read_volume(view, facts)
+    def read_volume(self, host_facts: HostFacts, facts: dict[str, str]) -> HostFacts:
+        """Return ``host_facts`` completed with the output of the second query."""
+        return parse_host.read_volume(host_facts, facts)
 
     def stop_units(self, host: Host) -> tuple[tuple[str, ...], ...]:
+        """Return the groups of units to stop before etcd."""
         return self.control.stop_units(host)
 
     def down_units(self, host: Host) -> tuple[tuple[str, ...], ...]:
+        """Return etcd's own units, followed by the groups of units to stop after them."""
         etcd = self.etcd.units(host) if host.role in MEMBER_ROLES else ()
         return (*etcd, *self.control.down_units(host))
 
-    def withdraw_api(self, host: Host, view: HostFacts, run: str) -> Script | None:
-        files = self.control.manifests(view)
+    def withdraw_api(self, host: Host, facts: HostFacts, run: str) -> Script | None:
+        """Return the script that moves the manifests of the API server and controllers away, if one is needed."""
+        files = self.control.manifests(facts)
         return common.move("stop/pods.sh", host, run, *files) if files else None
 
-    def withdraw_etcd(self, host: Host, view: HostFacts, run: str) -> Script | None:
-        files = self.etcd.manifests(view)
+    def withdraw_etcd(self, host: Host, facts: HostFacts, run: str) -> Script | None:
+        """Return the script that moves etcd's manifest away, if one is needed."""
+        files = self.etcd.manifests(facts)
         return common.move("down/pods.sh", host, run, *files) if files else None
 
     def ender(self, host: Host) -> str:
+        """Return the unit that stops the containers of static pods, or an empty string."""
         return self.control.ender(host)
 
-    def admit(self, host: Host, view: HostFacts, run: str) -> Script | None:
-        files = self.etcd.manifests(view)
+    def admit(self, host: Host, facts: HostFacts, run: str) -> Script | None:
+        """Return the script that moves etcd's manifest back, if one is needed."""
+        files = self.etcd.manifests(facts)
         return common.move("start/admit.sh", host, run, *files) if files else None
 
-    def files(self, host: Host, view: HostFacts) -> tuple[str, ...]:
-        etcd = self.etcd.files(host, view) if host.role in MEMBER_ROLES else ()
-        return together((*etcd, *self.control.files(host, view)), view)
+    def files(self, host: Host, facts: HostFacts) -> tuple[str, ...]:
+        """Return the paths of the configuration, certificates and keys of both parts."""
+        etcd = self.etcd.files(host, facts) if host.role in MEMBER_ROLES else ()
+        return together((*etcd, *self.control.files(host, facts)), facts)
 
     def specification(self, host: Host) -> Script | None:
+        """Return the script that prints the agent's cluster specification, or None without an agent."""
         return self.etcd.specification(host)
 
-    def take_snapshot(self, host: Host, view: HostFacts) -> Script:
-        return self.etcd.take_snapshot(host, view)
+    def take_snapshot(self, host: Host, facts: HostFacts) -> Script:
+        """Return the script that takes a safety snapshot of the member."""
+        return self.etcd.take_snapshot(host, facts)
 
-    def schedule(self, host: Host, view: HostFacts, snapshot: str, sha256: str) -> Script:
-        return self.etcd.schedule(host, view, snapshot, sha256)
+    def schedule(self, host: Host, facts: HostFacts, snapshot: str, sha256: str) -> Script:
+        """Return the script that makes the vendor's agent restore the snapshot at etcd's next start."""
+        return self.etcd.schedule(host, facts, snapshot, sha256)
 
-    def replace_member(self, view: HostFacts) -> tuple[str, Script]:
-        return self.etcd.replace_member(view)
+    def replace_member(self, facts: HostFacts) -> tuple[str, Script]:
+        """Return the title and script of the step in which the vendor's agent replaces the member."""
+        return self.etcd.replace_member(facts)
 
-    def start(self, host: Host, view: HostFacts) -> Exec:
-        return self.etcd.start(host, view)
+    def start(self, host: Host, facts: HostFacts) -> Exec:
+        """Return the command that starts etcd without waiting for it."""
+        return self.etcd.start(host, facts)
 
-    def start_api(self, host: Host, view: HostFacts, run: str) -> Exec | Script | None:
-        return self.control.start_api(host, view, run)
+    def start_api(self, host: Host, facts: HostFacts, run: str) -> Exec | Script | None:
+        """Return the command that starts the API server, or None if it starts with etcd."""
+        return self.control.start_api(host, facts, run)
 
-    def start_controllers(self, host: Host, view: HostFacts, run: str) -> Exec | Script | None:
-        return self.control.start_controllers(host, view, run)
+    def start_controllers(self, host: Host, facts: HostFacts, run: str) -> Exec | Script | None:
+        """Return the command that starts the controllers, or None if they start with etcd."""
+        return self.control.start_controllers(host, facts, run)
 
-    def controllers(self, host: Host, view: HostFacts) -> Controllers:
-        return self.control.controllers(host, view)
+    def controllers(self, host: Host, facts: HostFacts) -> Controllers:
+        """Return how the host runs controller-manager and scheduler."""
+        return self.control.controllers(host, facts)

@@ -1,4 +1,4 @@
-"""One static pod's manifest as kubelet reads it: its containers, their command lines, variables and volumes. Pure.
+"""Parse a static pod's manifest as kubelet does: its containers with their command lines, variables and volumes.
 
 Source: Kubernetes 1.34, pkg/kubelet/config/common.go; for references such as `$(NAME)`:
 third_party/forked/golang/expansion/expand.go.
@@ -42,25 +42,37 @@ NAMESPACE = "kube-system"
 _MUST_EXIST = ("File", "Directory", "Socket", "CharDevice", "BlockDevice")  # Kubernetes, "Volumes", hostPath
 _REFERENCE = re.compile(r"\$\$|\$\(([^()]*)\)")
 _REDIRECTION = re.compile(r"[0-9]*[<>]")
-_PATH_MAX = 512
-"""Every flag may repeat a volume's path."""
-_PARTS = {part.value: part for part in Part}
+_MAX_PATH_LENGTH = 512
+"""Limits memory use: a volume's host path is copied into every flag that refers to the volume."""
+_COMPONENT_BY_BINARY = {part.value: part for part in Part}
 
 
-def _own_commands(script: Sequence[str]) -> list[tuple[str, ...]]:
-    """The commands whose flags count: those that set the script's arguments, and the one that starts the program.
-    That one is known by the program's name; else it follows `exec`; else it is the last one with flags."""
-    every = list(commands(script))
-    arguments = [it for it in every if it[0] == "set" and {"--", "$@"}.intersection(it)]
-    named = [it for it in every if _PARTS.keys() & programs(it)]
-    execs = [at for at, pair in enumerate(pairwise(script)) if pair[0] == "exec" and not _REDIRECTION.match(pair[1])]
+def _commands_with_component_flags(script: Sequence[str]) -> list[tuple[str, ...]]:
+    """Return the commands of a script whose flags reach the container's main process.
+
+    These are the `set` commands that change the script's arguments, and the command that starts the process. The latter
+    is the one that names a component's binary, else the one after `exec`, else the last one that has flags.
+    """
+    all_commands = list(commands(script))
+    arguments = [command for command in all_commands if command[0] == "set" and {"--", "$@"}.intersection(command)]
+    named = [command for command in all_commands if _COMPONENT_BY_BINARY.keys() & programs(command)]
+    execs = [
+        index for index, pair in enumerate(pairwise(script)) if pair[0] == "exec" and not _REDIRECTION.match(pair[1])
+    ]
     after_exec = list(commands(script[execs[-1] :]))[:1] if execs else []
-    return arguments + (named or after_exec or [it for it in every if flags(it)][-1:])
+    return arguments + (named or after_exec or [command for command in all_commands if flags(command)][-1:])
 
 
 @dataclass(frozen=True, slots=True)
 class Container:
-    """One container; ``volumes`` maps each mount path to its path on the host."""
+    """One container of a static pod.
+
+    Attributes:
+        words: The command and its arguments, with `$(NAME)` references expanded.
+        volumes: The path on the host for each mount path.
+        context: The security context, falling back to the pod's.
+        ports: The ports that the container declares on the host.
+    """
 
     name: str
     image: str
@@ -73,27 +85,32 @@ class Container:
 
     @property
     def flags(self) -> Words:
-        """The flags of its program. In a script, other commands have flags too."""
+        """The flags of the container's main process, without those of other commands in its script."""
         script = script_of(self.words)
         if not script:
             return flags(self.words)
-        found = tuple((name, value) for command in _own_commands(script) for name, value in flags(command) if name)
-        if {".", "source"}.intersection(programs(self.words)):  # that file may set any variable
-            return found
+        raw_flags = tuple(
+            (name, value)
+            for command in _commands_with_component_flags(script)
+            for name, value in flags(command)
+            if name
+        )
+        if {".", "source"}.intersection(programs(self.words)):  # a sourced file may set any variable
+            return raw_flags
         variables, expansions = variables_of(script, self.environment), Expansions()
-        return tuple((name, expanded(value, variables, expansions)) for name, value in found)
+        return tuple((name, expanded(value, variables, expansions)) for name, value in raw_flags)
 
     @property
     def settings(self) -> dict[str, str]:
-        """Etcd's settings: its variables, those of its script, and its flags; the later ones win."""
+        """The etcd settings from the environment, the script's variables and the flags, in rising precedence."""
         variables = (*self.environment.items(), *assigned(script_of(self.words)))
         return environment_settings(variables) | flag_settings(self.flags)
 
     @property
     def config_file(self) -> str:
-        """The host's path of etcd's configuration file; empty without one."""
-        inside = self.settings.get("config-file", "")
-        return inside and self.on_host(posixpath.join(self.working_directory, inside))
+        """The path of etcd's configuration file on the host; empty if there is none."""
+        path = self.settings.get("config-file", "")
+        return path and self.on_host(posixpath.join(self.working_directory, path))
 
     def effective_settings(self, files: Mapping[str, str], path: str) -> dict[str, str]:
         """Return etcd's settings. With a configuration file, etcd ignores all others. Raises ManifestError."""
@@ -105,29 +122,37 @@ class Container:
 
     @property
     def part(self) -> Part | None:
-        """The part of the control plane that it is, by the program that it starts. If a script or the image decides
-        that, its name tells, or settings that only a member of etcd has."""
+        """The control plane component that this container runs, or None.
+
+        The binary that it starts decides. If a script or the image's entry point hides the binary, the container's name
+        decides. As a last resort, a container with etcd's peer settings counts as etcd.
+        """
         started = tuple(programs(self.words))
-        if found := [_PARTS[name] for name in started if name in _PARTS]:
-            return found[0]
-        unknown = not started or posixpath.basename(self.words[0]) in SHELLS or started[0].endswith(".sh")
-        if unknown and self.name in _PARTS:
-            return _PARTS[self.name]
+        if components := [_COMPONENT_BY_BINARY[name] for name in started if name in _COMPONENT_BY_BINARY]:
+            return components[0]
+        is_hidden = not started or posixpath.basename(self.words[0]) in SHELLS or started[0].endswith(".sh")
+        if is_hidden and self.name in _COMPONENT_BY_BINARY:
+            return _COMPONENT_BY_BINARY[self.name]
         return Part.ETCD if self.settings.get("initial-advertise-peer-urls") else None
 
-    def on_host(self, inside: str) -> str:
-        """The host's path for a path in the container; the same path if no volume of the host has it."""
-        return self.mounted(inside) or inside
+    def on_host(self, container_path: str) -> str:
+        """Translate a path in the container to the host, or return it unchanged if no host volume contains it."""
+        return self.mounted(container_path) or container_path
 
-    def mounted(self, inside: str) -> str:
-        """The host's path for a path in the container; empty if no volume of the host has it."""
-        return on_host(inside, self.volumes)
+    def mounted(self, container_path: str) -> str:
+        """Translate a path in the container to the host, or return an empty string if no host volume contains it."""
+        return on_host(container_path, self.volumes)
 
 
 @dataclass(frozen=True, slots=True)
 class Pod:
-    """One pod with its containers. ``volumes`` are the host's paths by the name of the volume; without those in
-    ``required`` kubelet does not start it."""
+    """One static pod.
+
+    Attributes:
+        volumes: The path on the host for each volume name.
+        required: The paths on the host that must exist for kubelet to start the pod.
+        aliases: The address for each name in `hostAliases`.
+    """
 
     name: str
     namespace: str
@@ -138,16 +163,16 @@ class Pod:
 
     @property
     def part(self) -> Part | None:
-        """The part of this cluster's control plane that it runs; None for any other pod."""
-        parts = [found for container in self.containers if (found := container.part)]
+        """The component of this cluster's control plane that the pod runs; None for any other pod."""
+        parts = [part for container in self.containers if (part := container.part)]
         return parts[0] if parts and self.namespace == NAMESPACE else None
 
     def container(self, part: Part, path: str) -> Container:
-        """The one container that is this part; in a pod with one container, that one. Raises ManifestError."""
-        found = [it for it in self.containers if it.part is part] or list(self.containers)
-        if len(found) != 1:
+        """Return the container that runs this component, or else the pod's only container. Raises ManifestError."""
+        candidates = [container for container in self.containers if container.part is part] or list(self.containers)
+        if len(candidates) != 1:
             raise ManifestError(f"{path}: expected exactly one container of {part} in `spec.containers`")
-        return found[0]
+        return candidates[0]
 
 
 def parse_pod(text: str, path: str) -> Pod:
@@ -190,23 +215,23 @@ def _container(
     variables: dict[str, str] = {}
     for variable in _mappings(entry.get("env")):
         name = _text(variable.get("name"))
-        # What `valueFrom` sets is known to kubelet alone: the reference stays, and whoever needs the value sees that.
+        # Only kubelet knows a `valueFrom` value. Keep `$(NAME)`, so that code which needs the value can report it.
         unknown = "value" not in variable and "valueFrom" in variable
-        variables[name] = f"$({name})" if unknown else _expanded(variable.get("value"), variables, expansions)
+        variables[name] = f"$({name})" if unknown else _expand_references(variable.get("value"), variables, expansions)
     words = [*_list(entry.get("command")), *_list(entry.get("args"))]
     mounts = {}
     for mount in _mappings(entry.get("volumeMounts")):
         if volume := volumes.get(_text(mount.get("name"))):
-            below = _expanded(mount.get("subPath") or mount.get("subPathExpr"), variables, expansions)
-            if len(volume + below) > _PATH_MAX:
-                raise ManifestError(f"the volume {volume[:80]} has a path of more than {_PATH_MAX} characters")
+            sub_path = _expand_references(mount.get("subPath") or mount.get("subPathExpr"), variables, expansions)
+            if len(volume + sub_path) > _MAX_PATH_LENGTH:
+                raise ManifestError(f"the volume {volume[:80]} has a path of more than {_MAX_PATH_LENGTH} characters")
             mounts[posixpath.normpath(_text(mount.get("mountPath")))] = posixpath.normpath(
-                posixpath.join(volume, below)
+                posixpath.join(volume, sub_path)
             )
     return Container(
         name=_text(entry.get("name")),
         image=_text(entry.get("image")),
-        words=tuple(_expanded(word, variables, expansions) for word in words),
+        words=tuple(_expand_references(word, variables, expansions) for word in words),
         environment=variables,
         volumes=mounts,
         working_directory=_text(entry.get("workingDir")) or "/",
@@ -216,18 +241,18 @@ def _container(
 
 
 def _ports(entry: dict[str, Any], *, on_host: bool) -> Iterator[int]:
-    """The ports of the host that a container says it uses."""
+    """Yield the host ports that a container declares."""
     for port in _mappings(entry.get("ports")):
         number = port.get("hostPort") or (port.get("containerPort") if on_host else None)
         if isinstance(number, int):
             yield number
 
 
-def _expanded(text: object, variables: Mapping[str, str], expansions: Expansions) -> str:
-    """Replace `$(NAME)` by the variable's value. An unknown name stays, and `$$` means `$`."""
+def _expand_references(text: object, variables: Mapping[str, str], expansions: Expansions) -> str:
+    """Replace `$(NAME)` with the variable's value and `$$` with `$`, leaving unknown variables unchanged."""
 
-    def value(found: re.Match[str]) -> str:
-        return "$" if found[1] is None else expansions.replace(found[0], variables.get(found[1], found[0]))
+    def value(match: re.Match[str]) -> str:
+        return "$" if match[1] is None else expansions.replace(match[0], variables.get(match[1], match[0]))
 
     return _REFERENCE.sub(value, _text(text))
 

@@ -1,4 +1,4 @@
-"""Which distribution a master has. Pure."""
+"""Detect which distribution a master runs."""
 
 from __future__ import annotations
 
@@ -10,33 +10,33 @@ from orchestrator.core.hosts.static_pods import Part, files_of
 from orchestrator.errors import RefusedError
 
 
-def distribution_of(views: Mapping[str, HostFacts]) -> str:
-    """Return the distribution of a master; ``views`` has one view of it as each distribution reads it.
+def distribution_of(facts_by_distro: Mapping[str, HostFacts]) -> str:
+    """Return the name of a master's distribution, given the master's facts as each distribution parses them.
 
-    Raises RefusedError if the host has no member, with where it may be.
+    Raises RefusedError if the host has no etcd member. The message says where etcd runs, if that is known.
     """
-    kublr, kubeadm = views["kublr"], views["kubeadm"]
+    kublr, kubeadm = facts_by_distro["kublr"], facts_by_distro["kubeadm"]
     if kublr.member.config and _has_unit(kublr, "kublr.service"):
         return "kublr"
     if kubeadm.member.config is None:
-        raise RefusedError(_why_none(kubeadm))
-    return "systemd" if _has_unit(views["systemd"], "kube-apiserver.service") else "kubeadm"
+        raise RefusedError(_no_member_message(kubeadm))
+    return "systemd" if _has_unit(facts_by_distro["systemd"], "kube-apiserver.service") else "kubeadm"
 
 
-def etcd_is(distribution: str, view: HostFacts) -> str:
-    """What starts etcd on this master, in words; empty if the distribution's name says it."""
+def etcd_is(distribution: str, facts: HostFacts) -> str:
+    """Describe what starts etcd on this master, or return an empty string if the distribution already implies it."""
     if distribution != "kubeadm":
         return ""
-    return "a static pod" if files_of(view.pods, Part.ETCD) else "a unit of systemd"
+    return "a static pod" if files_of(facts.pods, Part.ETCD) else "a unit of systemd"
 
 
-def _has_unit(view: HostFacts, unit: str) -> bool:
-    return view.machine.units.get(unit, "not-found") != "not-found"
+def _has_unit(facts: HostFacts, unit: str) -> bool:
+    return facts.machine.units.get(unit, "not-found") != "not-found"
 
 
-def _why_none(view: HostFacts) -> str:
-    elsewhere = ", ".join(sorted({name_of(url) for url in view.api.etcd_servers}))
+def _no_member_message(facts: HostFacts) -> str:
+    elsewhere = ", ".join(sorted({name_of(url) for url in facts.api.etcd_servers}))
     if elsewhere:
-        return f"{view.host} has no etcd member: its API server uses the etcd on {elsewhere}; name one of these hosts"
-    why = "; ".join(fault.what for fault in view.faults) or "no etcd was found"
-    return f"{view.host} is not a master: {why}; name a host with an etcd member"
+        return f"{facts.host} has no etcd member: its API server uses the etcd on {elsewhere}; name one of these hosts"
+    reason = "; ".join(fault.what for fault in facts.faults) or "no etcd was found"
+    return f"{facts.host} is not a master: {reason}; name a host with an etcd member"

@@ -1,7 +1,7 @@
-"""Settings of etcd and the API server that a restore needs, from a manifest, a unit or a file. Pure.
+"""The settings of etcd and the API server that a restore needs, from a manifest, a unit or a configuration file.
 
-Source: etcd 3.5, server/etcdmain/config.go and pkg/flags/flag.go: every flag `--peer-cert-file` has an environment
-variable `ETCD_PEER_CERT_FILE`; a flag on the command line wins.
+Source: etcd 3.5, server/etcdmain/config.go and pkg/flags/flag.go. Every flag, such as `--peer-cert-file`, has an
+environment variable, such as `ETCD_PEER_CERT_FILE`. A flag on the command line takes precedence.
 """
 
 from __future__ import annotations
@@ -20,26 +20,26 @@ from orchestrator.core.hosts.network import is_address, ports_in
 from orchestrator.core.text import to_int
 from orchestrator.distros.host_yaml import read_documents
 
-_SHARED = (
+_JOIN_SETTINGS = (
     *("listen-peer-urls", "advertise-client-urls", "peer-client-cert-auth", "peer-cert-allowed-cn"),
     *("peer-cert-allowed-hostname", "peer-auto-tls", "cipher-suites", "heartbeat-interval", "election-timeout"),
     *("quota-backend-bytes", "max-request-bytes", "snapshot-count"),
 )
-"""Settings that a member keeps, whoever starts it: its addresses, whom it trusts, how long it waits, and its limits."""
+"""Settings that a member needs however it is started: its addresses, TLS rules, timeouts and limits."""
 
 _KEY_FILES = ("cert", "key", "client-cert", "client-key")
 READ = (
     *("name", "data-dir", "wal-dir", "initial-advertise-peer-urls", "initial-cluster", "initial-cluster-token"),
     *("listen-client-urls", "listen-client-http-urls"),
     *(f"{prefix}{name}-file" for prefix in ("", "peer-") for name in ("trusted-ca", *_KEY_FILES)),
-    *_SHARED,
+    *_JOIN_SETTINGS,
 )
 """All settings of etcd that a restore uses."""
 
 _SWITCHES = ("force-new-cluster", "experimental-initial-corrupt-check", "peer-client-cert-auth", "peer-auto-tls")
 """Flags that never take the next word as their value (Go, package flag). In a script that word may be `;` or `>log`."""
 
-_EVERYWHERE = ("", "0.0.0.0", "::")  # noqa: S104 - only compared with
+_WILDCARD_ADDRESSES = ("", "0.0.0.0", "::")  # noqa: S104 - only compared with
 
 Words = tuple[tuple[str, str], ...]
 
@@ -49,25 +49,29 @@ class SettingsError(ValueError):
 
 
 def flags(words: Sequence[str]) -> Words:
-    """Read a command line's flags and values, in their order. A flag may occur more than once; without a value it
-    means true."""
-    found = []
+    """Return the names and values of a command line's flags, in order.
+
+    A flag may occur more than once. A flag without a value has the value `true`.
+    """
+    pairs = []
     for word, following in zip_longest(words, words[1:], fillvalue=""):
         if word.startswith("-"):
             name, equals, value = word.lstrip("-").partition("=")
-            is_alone = name in _SWITCHES or following[:1] in ("", "-")
-            found.append((name, value if equals else "true" if is_alone else following))
-    return tuple(found)
+            if not equals:
+                is_switch = name in _SWITCHES or following[:1] in ("", "-")
+                value = "true" if is_switch else following
+            pairs.append((name, value))
+    return tuple(pairs)
 
 
 def flag_settings(words: Words) -> dict[str, str]:
-    """Turn etcd's flags into its settings. The last flag of a name counts, but feature gates add up."""
+    """Turn etcd's flags into settings. The last occurrence of a flag wins, except that feature gates accumulate."""
     gates = [value for name, value in words if name == "feature-gates"]
     return dict(words) | ({"feature-gates": ",".join(gates)} if gates else {})
 
 
 def environment_settings(variables: Iterable[tuple[str, str]]) -> dict[str, str]:
-    """Turn etcd's environment variables into the names of its flags."""
+    """Turn etcd's environment variables into settings, named like the corresponding flags."""
     return {
         name.removeprefix("ETCD_").lower().replace("_", "-"): value
         for name, value in variables
@@ -87,25 +91,28 @@ def etcd_config(
     image: str = "",
     owner: str = "0:0",
 ) -> EtcdConfig:
-    """Make a member's configuration; ``certificate`` and ``on_host`` map its paths to paths on the host.
-    ``path`` is the file that has the settings, for messages; ``data`` is the data volume. Raises SettingsError."""
+    """Build a member's configuration from etcd's settings. Raises SettingsError.
+
+    ``path`` names the source of the settings, for messages, and ``data`` is the data volume. ``certificate`` translates
+    certificate paths to paths on the host, and ``on_host`` translates all other paths.
+    """
     http_urls = settings.get("listen-client-http-urls", "")  # with it, the client port speaks gRPC only
     name, (peer_url, *other_peer_urls) = required(settings, "name", path), _peer_urls(settings, path)
-    alone = ",".join(f"{name}={url}" for url in (peer_url, *other_peer_urls))
-    apart = [prefix for prefix in ("", "peer-") if settings.get(f"{prefix}client-cert-file")]
-    peer_files = [f"peer-{file}-file" for file in _KEY_FILES] if "peer-" in apart else []
+    single_member_cluster = ",".join(f"{name}={url}" for url in (peer_url, *other_peer_urls))
+    prefixes_with_client_cert = [prefix for prefix in ("", "peer-") if settings.get(f"{prefix}client-cert-file")]
+    peer_files = [f"peer-{file}-file" for file in _KEY_FILES] if "peer-" in prefixes_with_client_cert else []
     client_url = required(settings, "advertise-client-urls", path).split(",")[0]
     http_url = _http_url(http_urls, client_url)
     return EtcdConfig(
         member=name,
         peer_url=peer_url,
         client_url=client_url,
-        initial_cluster=_initial_cluster(settings.get("initial-cluster") or alone, path),
+        initial_cluster=_initial_cluster(settings.get("initial-cluster") or single_member_cluster, path),
         token=settings.get("initial-cluster-token") or "etcd-cluster",
         data=data,
         member_path=member_path,
-        peer_tls=_tls(settings, "peer-", certificate, as_client="peer-" in apart),
-        client_tls=_tls(settings, "", certificate, as_client="" in apart),
+        peer_tls=_tls(settings, "peer-", certificate, as_client="peer-" in prefixes_with_client_cert),
+        client_tls=_tls(settings, "", certificate, as_client="" in prefixes_with_client_cert),
         address=_listen_address(settings.get("listen-peer-urls", ""), peer_url),
         client_address=_listen_address(http_urls or settings.get("listen-client-urls", ""), http_url or client_url),
         http_url=http_url,
@@ -117,12 +124,14 @@ def etcd_config(
         forces_new_cluster=_is_true(settings.get("force-new-cluster", "")),
         checks_peers=_checks_peers(settings),
         join_flags=(
-            *(f"--{name}={settings[name]}" for name in _SHARED if settings.get(name)),
+            *(f"--{name}={settings[name]}" for name in _JOIN_SETTINGS if settings.get(name)),
             *(f"--{name}={certificate(settings.get(name, ''))}" for name in peer_files),
         ),
         other_peer_urls=tuple(other_peer_urls),
         client_ports=client_ports(settings),
-        server_files=tuple(_tls(settings, prefix, certificate, as_client=False) for prefix in apart),
+        server_files=tuple(
+            _tls(settings, prefix, certificate, as_client=False) for prefix in prefixes_with_client_cert
+        ),
     )
 
 
@@ -135,20 +144,20 @@ def api_server(words: Words, on_host: Callable[[str], str] = str) -> ApiServerFa
     def paths(flag: str) -> tuple[str, ...]:
         return tuple(on_host(value) for name, value in words if name == flag and value)
 
-    def listed(flag: str) -> tuple[str, ...]:
+    def list_values(flag: str) -> tuple[str, ...]:
         return tuple(part for name, value in words if name == flag for part in value.split(",") if part)
 
-    bound = dict(words).get("bind-address", "")
+    bind_address = dict(words).get("bind-address", "")
     return ApiServerFacts(
-        address=bound if is_address(bound) and bound not in _EVERYWHERE else "",
+        address=bind_address if is_address(bind_address) and bind_address not in _WILDCARD_ADDRESSES else "",
         client_ca="".join(paths("client-ca-file")[-1:]),
         service_account_keys=tuple(
             dict.fromkeys((*paths("service-account-key-file"), *paths("service-account-signing-key-file")))
         ),
         encryption="".join(paths("encryption-provider-config")[-1:]),
         etcd_prefix="/" + dict(words).get("etcd-prefix", "/registry").strip("/"),
-        etcd_servers=listed("etcd-servers"),
-        etcd_overrides=listed("etcd-servers-overrides"),
+        etcd_servers=list_values("etcd-servers"),
+        etcd_overrides=list_values("etcd-servers-overrides"),
         api_flags=tuple(f"--{name}={value}" for name, value in words if name in ("runtime-config", "feature-gates")),
     )
 
@@ -161,7 +170,10 @@ def required(settings: Mapping[str, str], name: str, path: str) -> str:
 
 
 def certificates_in(folder: str | None, on_host: Callable[[str], str] = str) -> Callable[[str], str]:
-    """Make a function that maps a certificate's path: into the inventory's folder if given, else by ``on_host``."""
+    """Return a function that translates a certificate's path to its path on the host.
+
+    If the inventory names a certificate ``directory``, the file is looked up there. Otherwise ``on_host`` is applied.
+    """
 
     def certificate(path: str) -> str:
         return posixpath.join(folder, posixpath.basename(path)) if folder and path else on_host(path)
@@ -169,7 +181,7 @@ def certificates_in(folder: str | None, on_host: Callable[[str], str] = str) -> 
     return certificate
 
 
-# Its host gets into the hosts files of all masters.
+# Validated strictly, because the URL's host name is written to the hosts files of all masters.
 _PEER_URL = re.compile(r"https?://([\w.-]+|\[[0-9a-fA-F:.]+\])(:[0-9]{1,5})?/?", re.ASCII)
 
 
@@ -195,7 +207,7 @@ def data_directory(settings: Mapping[str, str], working_directory: str) -> str:
 def read_configuration(text: str, path: str) -> dict[str, str]:
     """Parse etcd's configuration file. Raises SettingsError.
 
-    Its keys are the names of the flags; only certificates are in sections.
+    The file's keys are the flag names, except that the TLS settings are nested in sections.
     """
     try:
         document: Any = next(read_documents(text), None)
@@ -205,8 +217,8 @@ def read_configuration(text: str, path: str) -> dict[str, str]:
         raise SettingsError(f"{path} is not an etcd configuration: expected a mapping")
     settings = {str(key): str(value) for key, value in document.items() if not isinstance(value, dict | list | None)}
     for section, prefix in (("client-transport-security", ""), ("peer-transport-security", "peer-")):
-        inside = document.get(section)
-        for key, value in inside.items() if isinstance(inside, dict) else ():
+        section_values = document.get(section)
+        for key, value in section_values.items() if isinstance(section_values, dict) else ():
             settings[f"{prefix}{key}"] = "" if value is None else str(value)
     return settings
 
@@ -216,15 +228,17 @@ def _is_true(text: str) -> bool:
 
 
 def _checks_peers(settings: Mapping[str, str]) -> bool:
-    """Whether the check for corruption at the start is on: by a flag until etcd 3.6, by a feature gate from then on.
-    No version has it by default (etcd 3.6, server/features/etcd_gate.go); kubeadm and kubespray set it."""
+    """Return whether etcd checks for corruption at startup: a flag until etcd 3.6, a feature gate from then on.
+
+    No version enables the check by default (etcd 3.6, server/features/etcd_gate.go), but kubeadm and kubespray do.
+    """
     gates = dict(gate.strip().partition("=")[::2] for gate in settings.get("feature-gates", "").split(","))
     gate = gates.get("InitialCorruptCheck") or gates.get("AllAlpha", "")
     return _is_true(gate) or _is_true(settings.get("experimental-initial-corrupt-check", ""))
 
 
 def _quota(text: str) -> int:
-    """Read the quota: 0 means etcd's own, and a negative one that there is none (etcd 3.6, server/storage/quota.go)."""
+    """Read the quota: 0 means etcd's default, and a negative value means none (etcd 3.6, server/storage/quota.go)."""
     return NO_QUOTA_BYTES if text.startswith("-") else to_int(text) or QUOTA_BYTES
 
 
@@ -234,7 +248,7 @@ def _tls(settings: Mapping[str, str], prefix: str, certificate: Callable[[str], 
 
 
 def _wal_dir(path: str, member_path: str) -> str:
-    """Return the log's own folder; empty if the setting only repeats the default folder."""
+    """Return the separate WAL directory, or an empty string if the setting is just the default location."""
     path = path.rstrip("/")
     return "" if path == f"{member_path}/wal" else path
 
@@ -249,18 +263,26 @@ def _initial_cluster(text: str, path: str) -> dict[str, str]:
     return members
 
 
-def _listen_address(urls: str, asked: str) -> str:
-    """Return the address that listens with the scheme and port of ``asked``: others may be plain HTTP on loopback."""
+def _listen_address(urls: str, reference_url: str) -> str:
+    """Return the address of the listen URL that has the scheme and port of ``reference_url``.
 
-    def door(url: str) -> tuple[str, str]:
+    The other listen URLs may be plain HTTP on loopback.
+    """
+
+    def scheme_and_port(url: str) -> tuple[str, str]:
         return url.partition(":")[0], url.rstrip("/").rpartition(":")[2]
 
     listed = [url.strip() for url in urls.split(",")]
-    host = urlsplit(next((url for url in listed if door(url) == door(asked)), listed[0])).hostname or ""
-    return "127.0.0.1" if host in (*_EVERYWHERE, "localhost") else host
+    host = (
+        urlsplit(
+            next((url for url in listed if scheme_and_port(url) == scheme_and_port(reference_url)), listed[0])
+        ).hostname
+        or ""
+    )
+    return "127.0.0.1" if host in (*_WILDCARD_ADDRESSES, "localhost") else host
 
 
 def _http_url(urls: str, client_url: str) -> str:
-    """Return the first URL, with the member's own name in the place of all addresses: no certificate has those."""
+    """Return the first URL, with a wildcard address replaced by the member's name, which its certificate covers."""
     url, name = urls.split(",")[0], client_url.partition("//")[2].rpartition(":")[0]
     return url.replace("//0.0.0.0:", f"//{name}:").replace("//[::]:", f"//{name}:")

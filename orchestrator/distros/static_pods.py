@@ -1,7 +1,7 @@
-"""What kubelet runs from its folder of manifests, and what is wrong there. Pure.
+"""Read the static pods in kubelet's manifest directory, and report problems with them.
 
-kubelet runs every regular file whose name does not begin with a dot, whatever its suffix: `etcd.yaml.bak` too. It
-follows links, and skips folders and what is not a pod. Source: Kubernetes 1.34, pkg/kubelet/config/file.go.
+kubelet runs every regular file whose name does not begin with a dot, whatever its suffix, even `etcd.yaml.bak`. It
+follows links, and skips directories and files that are not pods. Source: Kubernetes 1.34, pkg/kubelet/config/file.go.
 """
 
 from __future__ import annotations
@@ -22,101 +22,109 @@ from orchestrator.distros.pod import Container, ManifestError, Pod, parse_pod
 from orchestrator.distros.settings import client_ports, data_directory
 
 FACTS = {"lib/kubelet_facts.sh": "kubelet_pod_path", "lib/pod_facts.sh": "pod_config_* static_pod_* unread_pods"}
-_FILES_MAX, _CHARACTERS_MAX = 100, 100_000
-"""What that script prints at most. A host may not keep to it."""
-_FLAGS_MAX = 500
-"""kube-apiserver knows about 200."""
+_MAX_FILES, _MAX_CHARACTERS = 100, 100_000
+"""The host script has the same limits. They are enforced again here, because a faulty host may exceed them."""
+_MAX_FLAGS = 500
+"""kube-apiserver has about 200 flags."""
 
 
 def manifests(facts: Mapping[str, str]) -> dict[str, str]:
-    """The text of each manifest by its path."""
+    """Return the text of each manifest, by its path."""
     texts = (text.partition("\n") for name, text in facts.items() if name.startswith("static_pod_"))
-    return {path: text for path, _, text in islice(texts, _FILES_MAX) if len(text) <= _CHARACTERS_MAX}
+    return {path: text for path, _, text in islice(texts, _MAX_FILES) if len(text) <= _MAX_CHARACTERS}
 
 
 def configurations(facts: Mapping[str, str]) -> dict[str, str]:
     """Return the text of each file that may be the configuration of an etcd pod, by its path."""
     texts = (text.partition("\n") for name, text in facts.items() if name.startswith("pod_config_"))
-    return {path: text for path, _, text in islice(texts, _FILES_MAX) if len(text) <= _CHARACTERS_MAX}
+    return {path: text for path, _, text in islice(texts, _MAX_FILES) if len(text) <= _MAX_CHARACTERS}
 
 
 def read_pods(host: Host, facts: Mapping[str, str]) -> tuple[tuple[StaticPod, ...], tuple[Finding, ...]]:
-    """The static pods of a host, and what is wrong with them. A file that an open run has moved away counts if no
-    file in kubelet's folder runs the same part."""
-    unread = facts.get("unread_pods", "").splitlines()[:_FILES_MAX]
-    pods, findings = [], [_too_many(host, path) for path in unread]
+    """Return the static pods of a host and the findings about them.
+
+    A manifest that an open run has moved away is included, unless kubelet's directory has one for the same component.
+    """
+    unread = facts.get("unread_pods", "").splitlines()[:_MAX_FILES]
+    pods, findings = [], [_unread_finding(host, path) for path in unread]
     for path, text in manifests(facts).items():
         try:
             pods.append(_static_pod(path, parse_pod(text, path), configurations(facts)))
         except ManifestError as error:
-            findings.append(_ignored(host, str(error)))
-    pods, about_etcd = choose_etcd(host, pods)
-    findings += about_etcd
+            findings.append(_ignored_finding(host, str(error)))
+    pods, etcd_findings = choose_etcd(host, pods)
+    findings += etcd_findings
     kubelet_path = facts.get("kubelet_pod_path")
     if kubelet_path is not None and (kubelet_path.strip() or any(pod.part for pod in pods)):
-        findings.append(_other_directory(host, kubelet_path.strip()))
-    here = [pod for pod in pods if posixpath.dirname(pod.path) == host.paths.manifests.rstrip("/")]
-    parts = {pod.part for pod in here}
-    away = {pod.file: pod for pod in pods if pod not in here and pod.part and pod.part not in parts}
-    found = (*here, *away.values())
-    return found, (*findings, *_twice(host, found), *_in_the_way(host, found))
+        findings.append(_wrong_directory_finding(host, kubelet_path.strip()))
+    in_place = [pod for pod in pods if posixpath.dirname(pod.path) == host.paths.manifests.rstrip("/")]
+    parts = {pod.part for pod in in_place}
+    moved_away = {pod.file: pod for pod in pods if pod not in in_place and pod.part and pod.part not in parts}
+    effective = (*in_place, *moved_away.values())
+    return effective, (*findings, *_check_duplicates(host, effective), *_check_port_conflicts(host, effective))
 
 
 def _static_pod(path: str, pod: Pod, files: Mapping[str, str]) -> StaticPod:
-    """Raises ManifestError."""
-    own = [container for container in pod.containers if container.part] or list(pod.containers)
-    if own and len(own[0].flags) > _FLAGS_MAX:
-        raise ManifestError(f"{path} has more than {_FLAGS_MAX} flags")
+    """Summarize a parsed pod. Raises ManifestError."""
+    main_containers = [container for container in pod.containers if container.part] or list(pod.containers)
+    if main_containers and len(main_containers[0].flags) > _MAX_FLAGS:
+        raise ManifestError(f"{path} has more than {_MAX_FLAGS} flags")
     settings: dict[str, str] = {}
     if pod.part is Part.ETCD:
         with suppress(ManifestError):  # `read_member` reports it
-            settings = own[0].effective_settings(files, path)
+            settings = main_containers[0].effective_settings(files, path)
     return StaticPod(
         client_ports=client_ports(settings),
-        data=own[0].on_host(data_directory(settings, own[0].working_directory)) if settings else "",
+        data=main_containers[0].on_host(data_directory(settings, main_containers[0].working_directory))
+        if settings
+        else "",
         path=path,
         part=pod.part,
         name=pod.name,
         namespace=pod.namespace,
         images=tuple(container.image for container in pod.containers),
-        flags=tuple((name, own[0].on_host(value)) for name, value in own[0].flags) if own else (),
-        files=tuple(dict.fromkeys((*pod.required, *(_read_files(own[0]) if own else ())))),
+        flags=tuple((name, main_containers[0].on_host(value)) for name, value in main_containers[0].flags)
+        if main_containers
+        else (),
+        files=tuple(dict.fromkeys((*pod.required, *(_input_files(main_containers[0]) if main_containers else ())))),
         ports=frozenset(port for container in pod.containers for port in container.ports),
     )
 
 
-def _read_files(container: Container) -> Iterator[str]:
-    """The host's paths of the files that its flags name, if a volume has them. etcd's have checks of their own."""
+def _input_files(container: Container) -> Iterator[str]:
+    """Yield the host paths of the mounted files that the container's flags name. etcd's files have their own checks."""
     for name, value in container.flags if container.part is not Part.ETCD else ():
-        if value.startswith("/") and name.endswith(READ) and (found := container.mounted(value)):
-            yield found
+        if value.startswith("/") and name.endswith(READ) and (host_path := container.mounted(value)):
+            yield host_path
 
 
-def _twice(host: Host, pods: Sequence[StaticPod]) -> Iterator[Finding]:
-    """Two files for one part: kubelet runs both, so a copy of etcd's manifest starts a second etcd on the same data."""
+def _check_duplicates(host: Host, pods: Sequence[StaticPod]) -> Iterator[Finding]:
+    """Block if a component has two manifests. kubelet runs both, so a copy starts a second etcd on the same data."""
     for part in Part:
-        same = sorted((pod for pod in pods if pod.part is part), key=lambda pod: (not _is_usual(pod), pod.path))
-        for copy in same[1:]:
+        duplicates = sorted(
+            (pod for pod in pods if pod.part is part), key=lambda pod: (not _has_standard_name(pod), pod.path)
+        )
+        for copy in duplicates[1:]:
             yield block(
                 "static-pod-twice",
                 host.name,
-                f"kubelet runs two pods of {part}: {same[0].path} and {copy.path}",
-                f"keep the right one; for example: mv -n {shlex.quote(copy.path)} {_away(host)}",
+                f"kubelet runs two pods of {part}: {duplicates[0].path} and {copy.path}",
+                f"keep the right one; for example: mv -n {shlex.quote(copy.path)} {_quoted_parent_directory(host)}",
                 can_override=True,
             )
 
 
-def _is_usual(pod: StaticPod) -> bool:
-    """Whether the file has the name that kubeadm or Kublr gives it."""
+def _has_standard_name(pod: StaticPod) -> bool:
+    """Return whether the manifest has the file name that kubeadm or Kublr gives it."""
     return pod.part is not None and pod.file in (f"{pod.part}.yaml", f"{pod.part}.manifest")
 
 
-def _away(host: Host) -> str:
+def _quoted_parent_directory(host: Host) -> str:
     return shlex.quote(posixpath.dirname(host.paths.manifests.rstrip("/")) + "/")
 
 
-def _in_the_way(host: Host, pods: Sequence[StaticPod]) -> Iterator[Finding]:
-    """Pods that use the control plane's ports and are not part of it: the run would wait until these ports close."""
+def _check_port_conflicts(host: Host, pods: Sequence[StaticPod]) -> Iterator[Finding]:
+    """Block if another pod uses a control plane port, because the run would keep waiting for that port to close."""
     taken = {2379, 2380, 10257, 10259}.union(*(pod.ports for pod in pods if pod.part))
     for pod in pods:
         if pod.part is None and (shared := sorted(pod.ports & taken)):
@@ -125,12 +133,13 @@ def _in_the_way(host: Host, pods: Sequence[StaticPod]) -> Iterator[Finding]:
                 "static-pod-port",
                 host.name,
                 f"{pod.path} runs {pod.namespace}/{pod.name} on port {ports}, which the control plane uses too",
-                f"the run does not stop it; for the time of the restore: mv -n {shlex.quote(pod.path)} {_away(host)}",
+                f"the run does not stop it; move it away during the restore: mv -n {shlex.quote(pod.path)} "
+                f"{_quoted_parent_directory(host)}",
                 can_override=True,
             )
 
 
-def _other_directory(host: Host, path: str) -> Finding:
+def _wrong_directory_finding(host: Host, path: str) -> Finding:
     if not path:
         what = f"kubelet has no staticPodPath, so it does not run the files in {host.paths.manifests}"
         return block("static-pod-path", host.name, what, "set it in kubelet's configuration, or move the files away")
@@ -138,16 +147,16 @@ def _other_directory(host: Host, path: str) -> Finding:
     return block("static-pod-path", host.name, what, f"set `paths.manifests: {printable(path)}` in the inventory")
 
 
-def _too_many(host: Host, path: str) -> Finding:
+def _unread_finding(host: Host, path: str) -> Finding:
     return block(
         "static-pod-unread",
         host.name,
-        f"{path} was not read: it is larger than 100 kB, or the folder has more than 100 files",
-        f"kubelet may run it; move it away: mv -n {shlex.quote(path)} {_away(host)}",
+        f"{path} was not read: it is larger than 100 kB, or the directory has more than 100 files",
+        f"kubelet may run it; move it away: mv -n {shlex.quote(path)} {_quoted_parent_directory(host)}",
     )
 
 
-def _ignored(host: Host, error: str) -> Finding:
+def _ignored_finding(host: Host, error: str) -> Finding:
     return warn(
         "static-pod-ignored",
         host.name,

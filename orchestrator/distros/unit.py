@@ -1,8 +1,8 @@
-"""How systemd starts a service: its command line and its environment. Pure.
+"""Work out the command line and environment with which systemd starts a service.
 
-D-Bus returns what systemd has already read, with all drop-ins, quotes, line ends and specifiers resolved. systemd
-resolves the rest only when it starts the service; this module does the same. Source: systemd.exec(5), "Environment";
-systemd.service(5), "Command lines"; systemd 252, src/basic/env-file.c and env-util.c.
+D-Bus returns the unit with all drop-ins, quotes, line continuations and specifiers resolved. systemd reads environment
+files and expands variables only when it starts the service, so this module does both in the same way. Sources:
+systemd.exec(5), "Environment"; systemd.service(5), "Command lines"; systemd 252, src/basic/env-file.c and env-util.c.
 """
 
 from __future__ import annotations
@@ -16,12 +16,12 @@ from orchestrator.core.text import to_int
 from orchestrator.distros.command import Expansions, behind_shell
 
 PROPERTIES = ("ExecStart", "Environment", "EnvironmentFiles", "User", "WorkingDirectory", "RootDirectory")
-"""The properties that `templates/host/lib/unit_facts.sh` asks for, in this order."""
+"""The properties that `templates/host/lib/unit_facts.sh` queries, in this order."""
 
 FACTS = {"lib/unit_facts.sh": "*_environment_* *_unit"}
 
-_CHARACTERS_MAX = 200_000
-"""Of a property or a file; etcd's have 2,000. The patterns take 250 bytes of memory for each character."""
+_MAX_CHARACTERS = 200_000
+"""The limit for one property or file; etcd's have about 2,000 characters. The regexes need 250 bytes per character."""
 _TOKEN = re.compile(r'"((?:[^"\\]|\\.)*)"|(\S+)', re.DOTALL)
 _ESCAPE = re.compile(r"\\([0-7]{3}|x[0-9a-fA-F]{2}|.)", re.DOTALL)
 _ESCAPED = {"a": "\a", "b": "\b", "f": "\f", "n": "\n", "r": "\r", "t": "\t", "v": "\v"}
@@ -36,8 +36,15 @@ _ASSIGNMENT = re.compile(
 
 @dataclass(frozen=True, slots=True)
 class Service:
-    """The program that a unit starts, and its environment, in part from ``files``; ``argv`` is empty if the unit starts
-    nothing."""
+    """How a unit starts its process.
+
+    Attributes:
+        argv: The command line; empty if the unit starts nothing.
+        environment: The variables, including those from ``files``.
+        files: The paths of the unit's environment files.
+        folder: The working directory.
+        root: The unit's RootDirectory.
+    """
 
     argv: tuple[str, ...] = ()
     environment: dict[str, str] = field(default_factory=dict)
@@ -48,20 +55,25 @@ class Service:
 
 
 def parse_service(properties: str, files: Sequence[str]) -> Service:
-    """Parse one line of `busctl get-property` for each of PROPERTIES, and the unit's environment files in their
-    order -> the service."""
+    """Parse a service from its properties and its environment files.
+
+    ``properties`` has one line of `busctl get-property` for each of PROPERTIES. ``files`` has the text of each
+    environment file, in order.
+    """
     values = dict(zip(PROPERTIES, (_values(line) for line in properties.splitlines()), strict=False))
     start, plain = values.get("ExecStart", []), values.get("Environment", [])
     environment = dict(pair.partition("=")[::2] for pair in plain[1:])
     for text in files:  # "Settings from these files override settings made with Environment="; the later file wins
         environment.update(parse_environment_file(text))
-    # a(sasbttttuii): number of commands; the first one's program, number of words, words; then its last run
+    # ExecStart has the D-Bus type a(sasbttttuii): the number of commands, then the first command's executable, its
+    # number of words, the words, and the status of its last run.
     count = to_int(start[2]) if len(start) > 2 else 0
     expansions = Expansions()
-    argv = tuple(word for raw in start[3 : 3 + count] for word in _expanded(raw, environment, expansions))
-    user, folder, root = ("".join(values.get(name, [])[:1]) for name in PROPERTIES[3:])
-    files_of_unit = tuple(values.get("EnvironmentFiles", [])[1::2])  # a(sb): each with whether it may be missing
-    return Service(behind_shell(argv), environment, files_of_unit, user, folder.lstrip("!") or "/", root)
+    argv = tuple(word for raw in start[3 : 3 + count] for word in _expand_variables(raw, environment, expansions))
+    user, directory, root = ("".join(values.get(name, [])[:1]) for name in PROPERTIES[3:])
+    # EnvironmentFiles has the type a(sb): the count, then each path followed by whether it may be missing.
+    environment_files = tuple(values.get("EnvironmentFiles", [])[1::2])
+    return Service(behind_shell(argv), environment, environment_files, user, directory.lstrip("!") or "/", root)
 
 
 def read_service(name: str, facts: Mapping[str, str]) -> Service:
@@ -73,17 +85,17 @@ def read_service(name: str, facts: Mapping[str, str]) -> Service:
 
 
 def _values(line: str) -> list[str]:
-    """Parse `as 2 "A=b" "C=d"` -> `2`, `A=b`, `C=d`."""
-    found = [
-        _unescaped(quoted) if quoted or not plain else plain
-        for quoted, plain in _TOKEN.findall(line, 0, _CHARACTERS_MAX)
+    """Split a busctl line such as `as 2 "A=b" "C=d"` into `2`, `A=b` and `C=d`."""
+    tokens = [
+        _decode_escapes(quoted) if quoted or not plain else plain
+        for quoted, plain in _TOKEN.findall(line, 0, _MAX_CHARACTERS)
     ]
-    return found[1:]
+    return tokens[1:]
 
 
-def _unescaped(text: str) -> str:
-    def character(found: re.Match[str]) -> str:
-        code = found[1]
+def _decode_escapes(text: str) -> str:
+    def character(match: re.Match[str]) -> str:
+        code = match[1]
         if code[0] in "01234567" and len(code) == 3:
             return chr(int(code, 8))
         if code[0] == "x" and len(code) == 3:
@@ -93,32 +105,39 @@ def _unescaped(text: str) -> str:
     return _ESCAPE.sub(character, text)
 
 
-def _expanded(word: str, environment: Mapping[str, str], expansions: Expansions) -> list[str]:
-    """Expand variables: a word `$NAME` becomes one word for each word of its value; `${NAME}` splits nothing."""
+def _expand_variables(word: str, environment: Mapping[str, str], expansions: Expansions) -> list[str]:
+    """Expand the variables in a word. A lone `$NAME` is split into words, whereas `${NAME}` is not."""
     if _NAME.fullmatch(word[1:]) and word.startswith("$"):
         value = expansions.replace(word, environment.get(word[1:], ""))
         try:
             return shlex.split(value)
-        except ValueError:  # an open quote: systemd keeps it unchanged
+        except ValueError:  # an unclosed quote, which systemd leaves unchanged
             return value.split()
-    return [_VARIABLE.sub(lambda it: expansions.replace(it[0], environment.get(it[2], "")) if it[2] else "$", word)]
+    return [
+        _VARIABLE.sub(
+            lambda match: expansions.replace(match[0], environment.get(match[2], "")) if match[2] else "$", word
+        )
+    ]
 
 
 def parse_environment_file(text: str) -> dict[str, str]:
-    """Parse the variables of an EnvironmentFile. A quote counts only at the beginning of a value. A value may continue
-    on the next line, within quotes or after a backslash. Lines without an assignment are ignored."""
+    """Parse the variables of an EnvironmentFile.
+
+    Quotes are special only at the beginning of a value. A value may continue on the next line, within quotes or after a
+    backslash. Lines without an assignment are ignored.
+    """
     return {
-        name: _joined(quoted) + _escaped(plain).rstrip()
-        for name, quoted, plain in _ASSIGNMENT.findall(text, 0, _CHARACTERS_MAX)
+        name: _join_quoted(quoted) + _remove_backslashes(plain).rstrip()
+        for name, quoted, plain in _ASSIGNMENT.findall(text, 0, _MAX_CHARACTERS)
     }
 
 
-def _joined(quoted: str) -> str:
+def _join_quoted(quoted: str) -> str:
     parts = re.findall(_QUOTED, quoted, re.DOTALL)
-    return "".join(part[1:-1] if part[0] == "'" else _escaped(part[1:-1], '"\\\\$`\n') for part in parts)
+    return "".join(part[1:-1] if part[0] == "'" else _remove_backslashes(part[1:-1], '"\\\\$`\n') for part in parts)
 
 
-def _escaped(text: str, kinds: str = "") -> str:
-    """Remove backslashes before these characters, or before any; a backslash before a line's end joins the lines."""
-    pattern = rf"\\([{kinds}])" if kinds else r"\\(.)"
-    return re.sub(pattern, lambda found: found[1].strip("\n"), text, flags=re.DOTALL)
+def _remove_backslashes(text: str, characters: str = "") -> str:
+    """Remove the backslashes before ``characters``, or before any character. An escaped newline joins two lines."""
+    pattern = rf"\\([{characters}])" if characters else r"\\(.)"
+    return re.sub(pattern, lambda match: match[1].strip("\n"), text, flags=re.DOTALL)

@@ -1,4 +1,4 @@
-"""Behaviour that etcd parts without a vendor's agent share."""
+"""The behaviour shared by etcd setups that have no vendor's agent."""
 
 from __future__ import annotations
 
@@ -9,18 +9,22 @@ from orchestrator.distros import common
 
 
 class WithoutAgent:
-    """Part of ``distros.pair.EtcdPart``."""
+    """A base class with the agent-related methods of ``EtcdSetup``, for setups that have no agent."""
 
     aided = False
 
     def specification(self, host: Host) -> Script | None:
+        """Return None, because only an agent has a cluster specification."""
         return None
 
-    def take_snapshot(self, host: Host, view: HostFacts) -> Script:
-        return common.save(view)
+    def take_snapshot(self, host: Host, facts: HostFacts) -> Script:
+        """Return the script that takes a safety snapshot through etcd's HTTP gateway."""
+        return common.save(facts)
 
-    def schedule(self, host: Host, view: HostFacts, snapshot: str, sha256: str) -> Script:
+    def schedule(self, host: Host, facts: HostFacts, snapshot: str, sha256: str) -> Script:
+        """Raise NotImplementedError, because only an agent can schedule a restore."""
         raise NotImplementedError("no agent that restores")
 
-    def replace_member(self, view: HostFacts) -> tuple[str, Script]:
+    def replace_member(self, facts: HostFacts) -> tuple[str, Script]:
+        """Raise NotImplementedError, because only an agent can replace a member in one step."""
         raise NotImplementedError("no agent that rejoins a member")

@@ -1,6 +1,7 @@
-"""Checks before anything changes: pure functions from what was declared and observed to findings.
+"""Preflight checks, which compare the inventory, the hosts' facts and the snapshot before anything changes.
 
-If there is a blocker, no plan is made. A finding with `can_override` can be overridden by its name: `--override NAME`.
+Each check yields findings. A blocker prevents a plan from being made. If a finding has ``can_override``, the operator
+can turn it into a warning with `--override NAME`.
 """
 
 from __future__ import annotations
@@ -38,20 +39,27 @@ __all__ = ["AIDED", "NEEDED_TOOLS", "WAL_BYTES", "Method", "blockers", "check_al
 def check_all(
     inventory: Inventory,
     snapshot: SnapshotFacts | None,
-    views: Mapping[str, HostFacts],
+    facts_by_host: Mapping[str, HostFacts],
     overrides: frozenset[str],
     method: Method = AIDED,
 ) -> tuple[Finding, ...]:
-    """All findings, blockers first. ``views`` has every reachable host by name; overridden blockers become warnings."""
-    found = (*policy(inventory), *_of_hosts(inventory, snapshot, views, method), *_of_all(inventory, snapshot, views))
-    found += tuple(enough_masters(inventory, method))
-    found += (*bump(inventory, views, method, snapshot), *blind_pods(inventory, views, method))
-    found += tuple(manual(inventory, views, method)) if method.strategy == "manual" else ()
-    return in_order(_without_consequences([overridden(finding, overrides) for finding in found]))
+    """Run all checks and return their findings, blockers first.
+
+    ``facts_by_host`` has an entry for every reachable host. Blockers that are named in ``overrides`` become warnings.
+    """
+    findings = (
+        *policy(inventory),
+        *_check_each_host(inventory, snapshot, facts_by_host, method),
+        *_check_cluster(inventory, snapshot, facts_by_host),
+    )
+    findings += tuple(enough_masters(inventory, method))
+    findings += (*bump(inventory, facts_by_host, method, snapshot), *blind_pods(inventory, facts_by_host, method))
+    findings += tuple(manual(inventory, facts_by_host, method)) if method.strategy == "manual" else ()
+    return in_order(_without_consequences([overridden(finding, overrides) for finding in findings]))
 
 
 def _without_consequences(findings: Sequence[Finding]) -> Iterator[Finding]:
-    """Drop what only follows from expired certificates, as long as those block."""
+    """Drop the findings that are mere symptoms of expired certificates, as long as the expiry is a blocker."""
     expired = [finding for finding in blockers(findings) if finding.name == "certificate-expiry"]
     hosts = {host for finding in expired for host in (finding.host, *finding.hosts)}
     consequences = ("client-port", "member-down", "member-refuses")
@@ -59,58 +67,67 @@ def _without_consequences(findings: Sequence[Finding]) -> Iterator[Finding]:
 
 
 def blockers(findings: Iterable[Finding]) -> tuple[Finding, ...]:
+    """Return the findings that block a restore."""
     return tuple(finding for finding in findings if finding.severity is Severity.BLOCK)
 
 
-def _of_hosts(
-    inventory: Inventory, snapshot: SnapshotFacts | None, views: Mapping[str, HostFacts], method: Method
+def _check_each_host(
+    inventory: Inventory, snapshot: SnapshotFacts | None, facts_by_host: Mapping[str, HostFacts], method: Method
 ) -> Iterator[Finding]:
-    """Findings that concern one host each."""
+    """Run the checks that concern a single host."""
     for host in inventory.masters:
-        if view := views.get(host.name):
-            yield from view.faults
-            yield from host_is_usable(host, view)
-            yield from node(host, view)
-            yield from view.unfit
-            yield from api_is_known(host, view)
-            yield from data_volume(host, view, method)
-            yield from certificates(host, view)
-            yield from needs(host, view)
-            yield from api_login(host, view)
-            yield from etcd_fits(host, view, snapshot)
-            yield from can_be_proven(host, view)
+        if facts := facts_by_host.get(host.name):
+            yield from facts.faults
+            yield from host_is_usable(host, facts)
+            yield from node(host, facts)
+            yield from facts.unfit
+            yield from api_is_known(host, facts)
+            yield from data_volume(host, facts, method)
+            yield from certificates(host, facts)
+            yield from needs(host, facts)
+            yield from api_login(host, facts)
+            yield from etcd_fits(host, facts, snapshot)
+            yield from can_be_proven(host, facts)
             if snapshot:
-                yield from room(host, view, snapshot, method)
+                yield from room(host, facts, snapshot, method)
     for host in inventory.api_hosts:
-        if view := views.get(host.name):
-            yield from view.faults
-            yield from host_is_usable(host, view)
-            yield from node(host, view)
-            yield from needs(host, view)
-            yield from api_login(host, view)
+        if facts := facts_by_host.get(host.name):
+            yield from facts.faults
+            yield from host_is_usable(host, facts)
+            yield from node(host, facts)
+            yield from needs(host, facts)
+            yield from api_login(host, facts)
     for host in inventory.workers:
-        if host.name in views:
-            yield from tools(host, views[host.name], NEEDED_TOOLS)
-            yield from node(host, views[host.name])
+        if host.name in facts_by_host:
+            yield from tools(host, facts_by_host[host.name], NEEDED_TOOLS)
+            yield from node(host, facts_by_host[host.name])
 
 
-def _of_all(inventory: Inventory, snapshot: SnapshotFacts | None, views: Mapping[str, HostFacts]) -> Iterator[Finding]:
-    """Findings from comparing hosts with each other, with the inventory and with the snapshot."""
-    masters = [(host, views[host.name]) for host in inventory.masters if host.name in views]
-    yield from left_out(inventory, views)
-    yield from members_fit(inventory, {host.name: view for host, view in masters})
-    yield from quorum(inventory, views, restores=snapshot is not None)
+def _check_cluster(
+    inventory: Inventory, snapshot: SnapshotFacts | None, facts_by_host: Mapping[str, HostFacts]
+) -> Iterator[Finding]:
+    """Run the checks that compare the hosts with each other, with the inventory and with the snapshot."""
+    masters = [(host, facts_by_host[host.name]) for host in inventory.masters if host.name in facts_by_host]
+    yield from left_out(inventory, facts_by_host)
+    yield from members_fit(inventory, {host.name: facts for host, facts in masters})
+    yield from quorum(inventory, facts_by_host, restores=snapshot is not None)
     yield from clients_answered(masters)
-    yield from clients(inventory, snapshot, views)
-    yield from addresses_fit(inventory, views)
-    yield from trust_is_shared((host, views[host.name]) for host in inventory.stopped if host.name in views)
-    yield from etcd_clients(inventory, views)
-    control = {host.name: views[host.name] for host in inventory.stopped if host.name in views}
-    yield from expiry(control)
-    yield from live_alarms({host.name: view for host, view in masters})
-    yield from split_cluster({host.name: view for host, view in masters})
-    yield from check_encryption(snapshot, {name: view for name, view in control.items() if view.api.is_installed})
+    yield from clients(inventory, snapshot, facts_by_host)
+    yield from addresses_fit(inventory, facts_by_host)
+    yield from trust_is_shared(
+        (host, facts_by_host[host.name]) for host in inventory.stopped if host.name in facts_by_host
+    )
+    yield from etcd_clients(inventory, facts_by_host)
+    control_plane = {host.name: facts_by_host[host.name] for host in inventory.stopped if host.name in facts_by_host}
+    yield from expiry(control_plane)
+    yield from live_alarms({host.name: facts for host, facts in masters})
+    yield from split_cluster({host.name: facts for host, facts in masters})
+    yield from check_encryption(
+        snapshot, {name: facts for name, facts in control_plane.items() if facts.api.is_installed}
+    )
     if snapshot:
         yield from snapshot_fits(snapshot, masters)
-        yield from nodes_fit(snapshot, [(host, views[host.name]) for host in inventory.hosts if host.name in views])
+        yield from nodes_fit(
+            snapshot, [(host, facts_by_host[host.name]) for host in inventory.hosts if host.name in facts_by_host]
+        )
         yield from versions_fit(snapshot, masters)

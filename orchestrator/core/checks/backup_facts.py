@@ -1,4 +1,4 @@
-"""Checks of a backup's facts file against the masters: has the cluster changed since the backup."""
+"""Checks that use a backup's metadata file to detect whether the cluster has changed since the backup."""
 
 from __future__ import annotations
 
@@ -14,54 +14,55 @@ from orchestrator.formats import FormatError
 
 
 def check_metadata(
-    text: bytes, snapshot: SnapshotFacts, inventory: Inventory, views: Mapping[str, HostFacts]
+    text: bytes, snapshot: SnapshotFacts, inventory: Inventory, facts_by_host: Mapping[str, HostFacts]
 ) -> Iterator[Finding]:
-    """Compare the cluster with the facts file beside the snapshot, or report why that is not possible."""
+    """Compare the cluster with the metadata file next to the snapshot, or warn that the file cannot be used."""
     try:
-        facts = read_facts(text)
+        metadata = read_facts(text)
     except FormatError as error:
-        what = f"facts file beside the snapshot ignored: it is {printable(str(error))}"
+        what = f"metadata file next to the snapshot ignored: it is {printable(str(error))}"
         yield warn("other-facts", "", what, "make sure that this is the snapshot you want")
     else:
-        yield from changed_since(facts, snapshot, inventory, views)
+        yield from changed_since(metadata, snapshot, inventory, facts_by_host)
 
 
 def changed_since(
-    facts: BackupMetadata | ScheduledFacts,
+    metadata: BackupMetadata | ScheduledFacts,
     snapshot: SnapshotFacts,
     inventory: Inventory,
-    views: Mapping[str, HostFacts],
+    facts_by_host: Mapping[str, HostFacts],
 ) -> Iterator[Finding]:
-    """Findings for what differs from the facts in the file next to the snapshot.
+    """Report how the cluster differs from the backup's metadata.
 
-    Facts that describe another file are ignored: a copy may have been renamed. Sums are compared, not paths, because a
-    file that was moved has not changed. A master whose API server's files could not be read has no finding.
+    Metadata that describes another snapshot is ignored, because a copy may have been renamed. Shared files are compared
+    by checksum, not by path, because a file that was only moved has not changed. A master is skipped if the files of
+    its API server could not be read.
     """
-    if (facts.snapshot.size_bytes, facts.snapshot.sha256) != (snapshot.size_bytes, snapshot.sha256):
-        what = "facts file beside the snapshot ignored: it describes another file"
+    if (metadata.snapshot.size_bytes, metadata.snapshot.sha256) != (snapshot.size_bytes, snapshot.sha256):
+        what = "metadata file next to the snapshot ignored: it describes another file"
         yield warn("other-facts", "", what, "make sure that this is the snapshot you want")
         return
-    if facts.cluster != inventory.cluster:
+    if metadata.cluster != inventory.cluster:
         yield block(
             "other-cluster",
             "",
-            f"the facts file beside the snapshot names the cluster {facts.cluster}; this cluster is "
+            f"the metadata file next to the snapshot names the cluster {metadata.cluster}; this cluster is "
             f"{inventory.cluster}",
             "take a snapshot of this cluster; if it was renamed, or you want to replace it: --override other-cluster",
             can_override=True,
         )
-    if not facts.has_quorum:
-        what = f"the backup is what {facts.host} alone had, without a quorum: it may lack writes that others had"
+    if not metadata.has_quorum:
+        what = f"the backup was taken from {metadata.host} without a quorum: it may lack writes that other members had"
         yield warn("no-quorum", "", what, "if another master still has its data, compare `backup --all-masters`")
     for host in inventory.stopped:
-        known = views[host.name].member.trust.files if host.name in views else {}
-        gone = [path for path, sha256 in facts.shared_files.items() if sha256 not in known.values()]
-        if known and gone:
+        checksums = facts_by_host[host.name].member.trust.files if host.name in facts_by_host else {}
+        changed = [path for path, sha256 in metadata.shared_files.items() if sha256 not in checksums.values()]
+        if checksums and changed:
             yield warn(
                 "changed-since",
                 host.name,
-                f"files differ from when the backup was taken ({facts.taken_at_utc}, on {facts.host}): "
-                f"{', '.join(sorted(gone))}",
+                f"files differ from when the backup was taken ({metadata.taken_at_utc}, on {metadata.host}): "
+                f"{', '.join(sorted(changed))}",
                 "after the restore, tokens or data made with the old files may be refused: make sure that "
                 "its API server still has the old keys",
             )

@@ -1,4 +1,4 @@
-"""Checks of the whole cluster: do the hosts match the inventory, and does the cluster need a restore."""
+"""Checks of the cluster as a whole: its policies, its lost masters and its peer addresses."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from orchestrator.core.model.finding import Finding, block, unchecked, warn
 
 
 def policy(inventory: Inventory) -> Iterator[Finding]:
-    """Blocks if the inventory leaves a decision open that only the operator can make."""
+    """Block if the inventory lacks a policy that only the operator can choose."""
     if inventory.policies.volumes is None:
         yield block(
             "volumes-policy",
@@ -23,7 +23,7 @@ def policy(inventory: Inventory) -> Iterator[Finding]:
 
 
 def hook_missing(host: str, program: str) -> Finding:
-    """The finding for a hook of the volumes policy that cannot run. ``host`` is empty for the laptop."""
+    """Return the blocker for a volumes hook that cannot be executed. ``host`` is empty for the laptop."""
     where = "on this host" if host else "on this laptop"
     return block(
         "volumes-hook",
@@ -35,76 +35,80 @@ def hook_missing(host: str, program: str) -> Finding:
 
 
 def enough_masters(inventory: Inventory, method: Method) -> Iterator[Finding]:
-    """Blocks if the remaining masters cannot be a quorum of the restored cluster. The vendor's agent keeps the lost
-    ones in its list; the manual strategy lists the remaining masters alone, and one is enough."""
-    left, gone = len(inventory.masters), len(inventory.left_out)
-    if left and (left > gone or method.strategy == "manual"):
+    """Block if the remaining masters cannot form a quorum of the restored cluster.
+
+    The vendor's agent keeps lost masters in its member list. The manual strategy lists only the remaining masters, so
+    one master is enough.
+    """
+    remaining, lost = len(inventory.masters), len(inventory.left_out)
+    if remaining and (remaining > lost or method.strategy == "manual"):
         return
     remedy = "restore with `--strategy manual`: its cluster has only the masters that remain, and one is enough"
-    if not left:
+    if not remaining:
         remedy = "set up a master again with an empty disk, and restore on it"
-    yield block("left-out", "", f"{left} of {left + gone} masters remain, which is not a quorum", remedy)
+    yield block("left-out", "", f"{remaining} of {remaining + lost} masters remain, which is not a quorum", remedy)
 
 
-def left_out(inventory: Inventory, views: Mapping[str, HostFacts]) -> Iterator[Finding]:
-    """Blocks if a master that is left out is not lost."""
+def left_out(inventory: Inventory, facts_by_host: Mapping[str, HostFacts]) -> Iterator[Finding]:
+    """Block if a master that is left out of the restore is not really lost: its member runs or it still has data."""
     for host in inventory.left_out:
-        view = views.get(host.name)
-        if view and (view.member.live or view.volume.members_on_disk):
+        facts = facts_by_host.get(host.name)
+        if facts and (facts.member.live or facts.volume.members_on_disk):
             what = (
-                "its member answers"
-                if view.member.live
-                else f"it still has etcd data in {view.volume.members_on_disk[0]}"
+                "its member responds"
+                if facts.member.live
+                else f"it still has etcd data in {facts.volume.members_on_disk[0]}"
             )
             remedy = "restore on all masters, or remove that disk for good"
             yield block("left-out", host.name, f"{what}: only a lost master can be left out", remedy)
-        elif view and view.member.config is None:
-            what = "whether it still has etcd data: it answers, but etcd's configuration there cannot be read"
+        elif facts and facts.member.config is None:
+            what = "whether it still has etcd data: the host is reachable, but its etcd configuration cannot be read"
             yield unchecked("left-out", host.name, what, "make sure that its old data can never start again")
 
 
-def addresses_fit(inventory: Inventory, views: Mapping[str, HostFacts]) -> Iterator[Finding]:
-    """Blocks if a peer URL resolves to another host than the one that declares it, or to none that is known."""
+def addresses_fit(inventory: Inventory, facts_by_host: Mapping[str, HostFacts]) -> Iterator[Finding]:
+    """Block if the name in a master's peer URL resolves to another host, or if its address is ambiguous."""
     masters = {host.name: host for host in inventory.masters}
-    for name, view in views.items():
-        peer = name_of(view.member.config.peer_url) if name in masters and view.member.config else ""
-        found = peer_addresses(masters[name], view) if peer and needs_resolving(peer) else ()
-        if len(found) > 1:
-            what = f"{peer} does not resolve, and other masters may reach this host at {' or '.join(found)}"
+    for name, facts in facts_by_host.items():
+        peer = name_of(facts.member.config.peer_url) if name in masters and facts.member.config else ""
+        candidates = peer_addresses(masters[name], facts) if peer and needs_resolving(peer) else ()
+        if len(candidates) > 1:
+            what = f"{peer} does not resolve, and other masters may reach this host at {' or '.join(candidates)}"
             yield block("peers", name, what, f"add the right one to the hosts file on this host: `ADDRESS {peer}`")
-    claims = {
-        name_of(view.member.config.peer_url): name
-        for name, view in views.items()
-        if name in masters and view.member.config
+    master_by_peer_name = {
+        name_of(facts.member.config.peer_url): name
+        for name, facts in facts_by_host.items()
+        if name in masters and facts.member.config
     }
-    for asking, view in views.items():
-        for peer, addresses in view.machine.resolves.items():
-            owner = claims.get(peer)
+    for resolver, facts in facts_by_host.items():
+        for peer, addresses in facts.machine.resolves.items():
+            owner = master_by_peer_name.get(peer)
             if owner is None or not addresses:
                 continue
-            own = {masters[owner].address, *views[owner].machine.own_addresses}  # the first may be a gateway's
-            right = {peer_address(masters[owner], views[owner]), *(it for it in own if not is_loopback(it))}
-            if asking == owner and any(is_loopback(address) for address in addresses):
+            # The inventory's address may be that of a NAT gateway.
+            own = {masters[owner].address, *facts_by_host[owner].machine.own_addresses}
+            expected = {peer_address(masters[owner], facts_by_host[owner]), *(ip for ip in own if not is_loopback(ip))}
+            if resolver == owner and any(is_loopback(address) for address in addresses):
                 continue
-            for other in claims.values():
-                if other != owner and peer_address(masters[other], views[other]) in addresses:
-                    right = set()  # it resolves to another master
-            if not right & set(addresses):
+            for other in master_by_peer_name.values():
+                if other != owner and peer_address(masters[other], facts_by_host[other]) in addresses:
+                    expected = set()  # it resolves to another master
+            if not expected & set(addresses):
                 yield block(
                     "peers",
-                    asking,
+                    resolver,
                     f"{peer} resolves to {', '.join(addresses)}, which is not {owner}",
                     "correct DNS or the hosts file on this host",
                 )
 
 
 def clients_answered(masters: Iterable[tuple[Host, HostFacts]]) -> Iterator[Finding]:
-    """Findings for members that answer on the peer port only: they do not show whether there is a quorum."""
-    for host, view in masters:
-        if view.member.live and not view.member.live.answers_clients:
+    """Warn about members that respond only on the peer port, because they do not reveal whether there is a quorum."""
+    for host, facts in masters:
+        if facts.member.live and not facts.member.live.answers_clients:
             yield warn(
                 "client-port",
                 host.name,
-                "its member answers peers but not clients: it has no quorum, or refuses our certificates",
+                "its member responds to peers but not to clients: it has no quorum, or rejects our certificates",
                 "make sure that the cluster is really down before you continue",
             )

@@ -1,4 +1,4 @@
-"""Check that every API server can read what the snapshot stores, encrypted or not."""
+"""Check that every API server can read the snapshot's objects, whether they are encrypted or not."""
 
 from __future__ import annotations
 
@@ -16,18 +16,22 @@ if TYPE_CHECKING:
 
 
 def check_encryption(snapshot: SnapshotFacts | None, servers: Mapping[str, HostFacts]) -> Iterator[Finding]:
-    """Check the hosts that have an API server."""
+    """Check that the API servers agree on their encryption keys and have every key that the snapshot uses.
+
+    ``servers`` has the facts of the hosts that run an API server.
+    """
     yield from _differing_keys(servers)
     if snapshot:
-        stored_with = snapshot.stored_with or {"secrets": snapshot.secret_keys}  # earlier plans have only the second
-        for view in servers.values():
-            yield from _missing_keys(stored_with, view)
+        # Plans of older releases record only ``secret_keys``.
+        stored_with = snapshot.stored_with or {"secrets": snapshot.secret_keys}
+        for facts in servers.values():
+            yield from _missing_keys(stored_with, facts)
 
 
 def _differing_keys(servers: Mapping[str, HostFacts]) -> Iterator[Finding]:
     holders: dict[str, dict[frozenset[str], list[str]]] = {}
-    for host, view in servers.items():
-        rules = view.member.trust.encryption or ()
+    for host, facts in servers.items():
+        rules = facts.member.trust.encryption or ()
         for name in {name for rule in rules for name in rule.keys}:
             fingerprints = frozenset(rule.keys[name] for rule in rules if name in rule.keys)
             holders.setdefault(name, {}).setdefault(fingerprints, []).append(host)
@@ -39,28 +43,30 @@ def _differing_keys(servers: Mapping[str, HostFacts]) -> Iterator[Finding]:
             yield block("encryption-differs", "", what, remedy, can_override=True)
 
 
-def _missing_keys(stored_with: Mapping[str, tuple[str, ...]], view: HostFacts) -> Iterator[Finding]:
-    rules = view.member.trust.encryption
+def _missing_keys(stored_with: Mapping[str, tuple[str, ...]], facts: HostFacts) -> Iterator[Finding]:
+    rules = facts.member.trust.encryption
     is_encrypted = any(key != IDENTITY for keys in stored_with.values() for key in keys)
-    if rules is None and (view.api.encryption or (is_encrypted and not view.api.client_ca)):
-        source = view.api.encryption or "its settings"
+    if rules is None and (facts.api.encryption or (is_encrypted and not facts.api.client_ca)):
+        source = facts.api.encryption or "its settings"
         what = f"whether its API server has the snapshot's encryption keys: {source} cannot be read"
-        yield unchecked("encryption-key", view.host, what, "compare it with what `snapshot inspect` shows")
+        yield unchecked("encryption-key", facts.host, what, "compare it with what `snapshot inspect` shows")
         return
     missing: dict[str, list[str]] = {}
     for resource, keys in stored_with.items():
         group, _, name = served_as(resource).partition("/")
-        known = keys_for(rules or (), group, name) if name else {IDENTITY}.union(*(rule.keys for rule in rules or ()))
-        for key in set(keys) - known:
+        available = (
+            keys_for(rules or (), group, name) if name else {IDENTITY}.union(*(rule.keys for rule in rules or ()))
+        )
+        for key in set(keys) - available:
             missing.setdefault(key, []).append(resource)
-    if plain := missing.pop(IDENTITY, None):
-        what = f"the snapshot has unencrypted {join_names(plain)}, which its API server cannot read"
+    if unencrypted := missing.pop(IDENTITY, None):
+        what = f"the snapshot has unencrypted {join_names(unencrypted)}, which its API server cannot read"
         remedy = "add `- identity: {}` as the last provider in the encryption configuration of every master"
-        yield block("encryption-key", view.host, what, remedy, can_override=True)
+        yield block("encryption-key", facts.host, what, remedy, can_override=True)
     if missing:
         uses = "; ".join(
             truncate_list([f"{key} for {join_names(resources)}" for key, resources in sorted(missing.items())])
         )
         what = f"its API server lacks encryption keys of the snapshot: {printable(uses)}"
         remedy = "add them to the encryption configuration of every master, as additional keys for reading"
-        yield block("encryption-key", view.host, what, remedy, can_override=True)
+        yield block("encryption-key", facts.host, what, remedy, can_override=True)

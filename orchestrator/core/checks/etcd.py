@@ -1,4 +1,4 @@
-"""Checks of each master's etcd: its version, its quota, its flags, its vote."""
+"""Checks of each master's etcd: its version, quota, flags and voting status."""
 
 from __future__ import annotations
 
@@ -16,73 +16,85 @@ if TYPE_CHECKING:
 GIB = 1 << 30
 
 
-def etcd_fits(host: Host, view: HostFacts, snapshot: SnapshotFacts | None) -> Iterator[Finding]:
-    """Blocks if this master's etcd would not be a voter of the restored cluster that accepts writes."""
-    etcd = view.member.config
+def etcd_fits(host: Host, facts: HostFacts, snapshot: SnapshotFacts | None) -> Iterator[Finding]:
+    """Report etcd settings that would spoil the restored member: a forced new cluster, a small quota, or no vote."""
+    etcd = facts.member.config
     if etcd and etcd.forces_new_cluster:
-        what = "its etcd is configured with --force-new-cluster: at every start it becomes a cluster of its own"
+        what = "its etcd is configured with --force-new-cluster: it forms a new single-member cluster at every start"
         yield block("force-new-cluster", host.name, what, "remove that flag from its manifest, unit or environment")
     if etcd and snapshot and snapshot.size_bytes > etcd.quota_bytes:
         what = f"the snapshot has {snapshot.size_bytes:,} bytes, but its etcd's quota is {etcd.quota_bytes:,}"
-        wanted = -(-snapshot.size_bytes * 3 // 2 // GIB) * GIB
-        remedy = f"set --quota-backend-bytes={wanted} on every master: with too little, etcd is read-only"
+        suggested = -(-snapshot.size_bytes * 3 // 2 // GIB) * GIB  # 1.5 times the size, rounded up to a whole GiB
+        remedy = f"set --quota-backend-bytes={suggested} on every master: over its quota, etcd is read-only"
         yield block("quota", host.name, what, remedy, can_override=True)
-    if view.member.is_learner:
+    if facts.member.is_learner:
         what = "its member is a learner, which has no vote: the restore makes it a voter like the others"
         yield warn("learner", host.name, what, "make sure that it may vote; if not, take its host out of the inventory")
 
 
-def can_be_proven(host: Host, view: HostFacts) -> Iterator[Finding]:
-    """Blocks if the restored member could not be asked for its data: API servers start only after that proof."""
-    etcd, version = view.member.config, parts(view.member.version)
+def can_be_proven(host: Host, facts: HostFacts) -> Iterator[Finding]:
+    """Block if the restored member could not be queried for the proof that it holds the snapshot's data.
+
+    The API servers are started only after that proof.
+    """
+    etcd, version = facts.member.config, parts(facts.member.version)
     if version and (3, 0, 0) <= version < (3, 4, 4):  # CHANGELOG-3.4: /members/hashkv came with 3.4.4
         what = f"etcd {dotted(version)} does not show the hash of its data on the peer port"
         yield block("no-proof", host.name, what, "install etcd 3.4.4 or newer on every master")
-    if etcd is None or view.member.has_quorum:
+    if etcd is None or facts.member.has_quorum:
         return
-    if view.member.refusal:
-        what = f"its member runs, but cannot be asked at {view.member.refusal}"
-        remedy = "correct that URL or its certificate: the restored member must answer there, or no API server starts"
+    if facts.member.refusal:
+        what = f"its member runs, but cannot be queried at {facts.member.refusal}"
+        remedy = "correct that URL or its certificate: the restored member must respond there, or no API server starts"
         yield block("member-refuses", host.name, what, remedy, can_override=True)
     for url, tls, flag in ((etcd.peer_url, etcd.peer_tls, "--peer-"), (etcd.gateway_url, etcd.client_tls, "--")):
         if url.startswith("https:") and not (tls.ca and tls.cert):
             remedy = f"give etcd {flag}trusted-ca-file, {flag}cert-file and {flag}key-file"
-            yield block("no-proof", host.name, f"cannot ask {url}: etcd's settings lack its certificates", remedy)
-        elif url.startswith("http:") and "curl" in view.machine.missing_tools:
-            yield block("no-proof", host.name, f"cannot ask {url} without curl", "install curl")
+            yield block("no-proof", host.name, f"cannot query {url}: etcd's settings lack its certificates", remedy)
+        elif url.startswith("http:") and "curl" in facts.machine.missing_tools:
+            yield block("no-proof", host.name, f"cannot query {url} without curl", "install curl")
 
 
 def versions_fit(snapshot: SnapshotFacts, masters: Iterable[tuple[Host, HostFacts]]) -> Iterator[Finding]:
-    """Blocks if a master's etcd does not start with the snapshot's data, or is older than that."""
-    written = written_by(snapshot.cluster_version, snapshot.storage_version)
-    down = minor(snapshot.downgrade_to or "")
-    for host, view in masters:
-        installed = parts(view.member.version)
+    """Block if a master's etcd cannot open the snapshot, or is older than the etcd that wrote the snapshot.
+
+    Also warn about an unfinished downgrade, and about etcd versions with known data bugs.
+    """
+    written_version = written_by(snapshot.cluster_version, snapshot.storage_version)
+    downgrade_target = minor(snapshot.downgrade_to or "")
+    for host, facts in masters:
+        installed = parts(facts.member.version)
         if installed is None:
-            if view.member.config:
+            if facts.member.config:
                 what = "whether its etcd can start on the snapshot: its version is unknown"
                 yield unchecked("refused-version", host.name, what, "compare it with `snapshot inspect`")
             continue
         server = installed[:2]
-        if why := why_not_started(server, written, down):
-            wanted = (
-                f"install etcd {dotted(written if written and written > server else down or server)} on every master"
+        if refusal := why_not_started(server, written_version, downgrade_target):
+            needed = written_version if written_version and written_version > server else downgrade_target or server
+            remedy = f"install etcd {dotted(needed)} on every master, or restore an older snapshot"
+            yield block("refused-version", host.name, refusal, remedy)
+        elif written_version and written_version > server and downgrade_target != server:
+            what = (
+                f"the snapshot was written by etcd {dotted(written_version)}, but etcd {dotted(installed)} is installed"
             )
-            yield block("refused-version", host.name, why, f"{wanted}, or restore an older snapshot")
-        elif written and written > server and down != server:
-            what = f"the snapshot was written by etcd {dotted(written)}, but etcd {dotted(installed)} is installed"
-            remedy = f"install etcd {dotted(written)} on every master; to go back anyway: --override newer-version"
+            remedy = (
+                f"install etcd {dotted(written_version)} on every master; to go back anyway: --override newer-version"
+            )
             yield block("newer-version", host.name, what, remedy, can_override=True)
-        elif down and down != server:
-            what = f"the snapshot's cluster was on its way down to etcd {dotted(down)}, and the restored one goes on"
+        elif downgrade_target and downgrade_target != server:
+            what = (
+                f"the snapshot was taken during a downgrade to etcd {dotted(downgrade_target)}, "
+                "which the restored cluster will continue"
+            )
             yield warn("downgrade", host.name, what, "after the restore: etcdctl downgrade cancel")
-        if reason := _known_bad(installed):
+        if reason := _known_data_bug(installed):
             what = f"etcd {dotted(installed)} is installed, which {reason}"
             yield warn("known-bad", host.name, what, "compare backups of several members, and update etcd afterwards")
 
 
-def _known_bad(version: tuple[int, int, int]) -> str:
-    """Why that version's data may be wrong, or an empty text."""
+def _known_data_bug(version: tuple[int, int, int]) -> str:
+    """Describe the bug with which this etcd version can corrupt data, or return an empty string."""
     minor, patch = version[:2], version[2]
     if minor == (3, 5) and patch <= 2:
         return "can lose writes on one member when it is killed (fixed in 3.5.3)"

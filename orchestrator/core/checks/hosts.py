@@ -1,4 +1,4 @@
-"""Checks of one host: its programs, services, runtime and clock."""
+"""Checks of a single host: its reachability, installed tools, system settings, clock and API server."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ NEEDED_TOOLS = frozenset(
     )
 ) | frozenset(("sleep", "stat", "sync", "systemctl", "tail", "timeout", "touch", "truncate"))
 OLDEST = {"systemd": (219, 0), "coreutils": (8, 22), "util-linux": (2, 23)}
-"""What Red Hat 7 and Amazon Linux 2 have. No script uses a younger option without another way."""
+"""The versions in Red Hat 7 and Amazon Linux 2. A script that uses a newer option always has a fallback."""
 CLOCK_WARN_S, CLOCK_BLOCK_S = 1.0, 30.0
 SILENT_REMEDY = (
     "repair the connection; for an overloaded host add --host-timeout SECONDS; "
@@ -40,8 +40,10 @@ REFUSED_REMEDY = "correct the login: `user:`, `key:` or `sudo:` in the inventory
 
 
 def no_answer(inventory: Inventory, why: Mapping[str, str], slow: Collection[str] = ()) -> Iterator[Finding]:
-    """Findings for hosts that did not answer; ``why`` has the reason by host. A lost master is not expected to.
-    ``slow`` are the hosts that are reachable, and took too long."""
+    """Report the hosts that did not respond, except for masters that are left out as lost.
+
+    ``errors`` maps each such host to its error message. ``slow`` names those that are reachable but timed out.
+    """
     for host in inventory.hosts:
         if host.name not in why or host.role is Role.LEFT_OUT:
             continue
@@ -49,68 +51,70 @@ def no_answer(inventory: Inventory, why: Mapping[str, str], slow: Collection[str
             finding = block("slow-host", host.name, f"the host is reachable, but slow: {why[host.name]}", SLOW_REMEDY)
             yield finding.model_copy(update={"severity": Severity.WARN}) if host.role is Role.WORKER else finding
         elif host.role is Role.WORKER:
-            what = f"no answer ({why[host.name]}): a restore stays open until this worker is restarted"
+            what = f"unreachable ({why[host.name]}): a restore stays open until this worker is restarted"
             yield warn("worker-silent", host.name, what, f"if it is gone for good, skip it: --without {host.name}")
         else:
-            yield block("no-answer", host.name, f"the host does not answer: {why[host.name]}", SILENT_REMEDY)
+            yield block("no-answer", host.name, f"the host is unreachable: {why[host.name]}", SILENT_REMEDY)
 
 
-def host_is_usable(host: Host, view: HostFacts) -> Iterator[Finding]:
-    """Findings for what a restore needs on a master: programs, services, a correct clock."""
-    yield from tools(host, view, NEEDED_TOOLS)
-    if {"curl", "openssl"} <= view.machine.missing_tools:
+def host_is_usable(host: Host, facts: HostFacts) -> Iterator[Finding]:
+    """Check what a restore needs on a control plane host: tools, a safe state directory and a correct clock."""
+    yield from tools(host, facts, NEEDED_TOOLS)
+    if {"curl", "openssl"} <= facts.machine.missing_tools:
         yield block("tools", host.name, "neither curl nor openssl is installed", "install one of the two")
-    if not view.machine.systemd and view.machine.kills_user_processes:
+    if not facts.machine.systemd and facts.machine.kills_user_processes:
         yield block(
             "logind",
             host.name,
             "logind kills a user's processes at logout (KillUserProcesses=yes): a step would die with the connection",
             "set KillUserProcesses=no in logind.conf and restart systemd-logind",
         )
-    if parts := view.machine.open_to_state:
+    if writable_paths := facts.machine.open_to_state:
         yield block(
             "state-folder",
             host.name,
-            f"others than root can write to {host.paths.state}: what is there runs as root",
-            f"name another folder in `paths.state`, or run there as root: {give_to_root(parts)}",
+            f"users other than root can write to {host.paths.state}, whose contents run as root",
+            f"name another directory in `paths.state`, or run there as root: {give_to_root(writable_paths)}",
         )
-    if view.machine.selinux_enforces:
+    if facts.machine.selinux_enforces:
         yield warn(
             "selinux",
             host.name,
             "SELinux is enforcing: restored files may get a label that etcd cannot read",
             "if a member does not start, run restorecon -R on its data volume",
         )
-    yield from _programs(host, view)
-    if math.isnan(view.machine.clock_offset_s):
+    yield from _check_system_tools(host, facts)
+    if math.isnan(facts.machine.clock_offset_s):
         yield unchecked("clock", host.name, "its clock: `date` gave no time", "compare it with this laptop's")
-    elif abs(view.machine.clock_offset_s) > CLOCK_WARN_S:
-        apart = abs(view.machine.clock_offset_s)
-        severity = Severity.BLOCK if apart > CLOCK_BLOCK_S else Severity.WARN
+    elif abs(facts.machine.clock_offset_s) > CLOCK_WARN_S:
+        skew_s = abs(facts.machine.clock_offset_s)
+        severity = Severity.BLOCK if skew_s > CLOCK_BLOCK_S else Severity.WARN
         yield Finding(
             name="clock",
             severity=severity,
             host=host.name,
-            what=f"its clock differs from the laptop's by {apart:.0f} s",
+            what=f"its clock differs from the laptop's by {skew_s:.0f} s",
             remedy="set the clock; certificates, leases and tokens depend on it",
             can_override=True,
         )
 
 
-def _programs(host: Host, view: HostFacts) -> Iterator[Finding]:
-    """Warns of old programs, and of a sudo that keeps what passes through it."""
-    known = view.machine.versions
+def _check_system_tools(host: Host, facts: HostFacts) -> Iterator[Finding]:
+    """Warn about old system tools, and about a sudo that logs its input."""
+    versions = facts.machine.versions
     old = [
-        f"{name} {known[name][0]}.{known[name][1]}" for name in OLDEST if name in known and known[name] < OLDEST[name]
+        f"{name} {versions[name][0]}.{versions[name][1]}"
+        for name in OLDEST
+        if name in versions and versions[name] < OLDEST[name]
     ]
     if old:
         yield warn(
             "old-host",
             host.name,
-            f"older than any host that this program was made for: {', '.join(old)}",
-            "try `orchestrator backup` first: it uses the same programs and stops nothing",
+            f"older than the oldest supported versions: {', '.join(old)}",
+            "try `orchestrator backup` first: it uses the same tools and stops nothing",
         )
-    if view.machine.sudo_logs:
+    if facts.machine.sudo_logs:
         yield warn(
             "sudo-log",
             host.name,
@@ -119,24 +123,24 @@ def _programs(host: Host, view: HostFacts) -> Iterator[Finding]:
         )
 
 
-def api_is_known(host: Host, view: HostFacts) -> Iterator[Finding]:
-    """Findings for an API server that the run would not stop: it would write its cached objects into the new data."""
-    if not view.api.is_installed and view.api.port in view.machine.listens:
+def api_is_known(host: Host, facts: HostFacts) -> Iterator[Finding]:
+    """Block if an API server runs that the restore would not stop: it would write cached objects into the new data."""
+    if not facts.api.is_installed and facts.api.port in facts.machine.listens:
         yield block(
             "api-server",
             host.name,
-            f"something listens on port {view.api.port}, but no unit or static pod that the run would stop",
+            f"port {facts.api.port} is in use, but not by a unit or static pod that the run would stop",
             "set `units.api_server` or `paths.manifests` to the API server; otherwise: --override api-server",
             can_override=True,
         )
 
 
-def api_login(host: Host, view: HostFacts) -> Iterator[Finding]:
+def api_login(host: Host, facts: HostFacts) -> Iterator[Finding]:
     """Report if the verification cannot log in to this host's API server, or must use another kubeconfig."""
-    if not view.needs.logins:
+    if not facts.needs.logins:
         return
-    _, fault = view.needs.logins[0]
-    login = find_login(host, view)
+    _, fault = facts.needs.logins[0]
+    login = find_login(host, facts)
     if not login:
         what = f"{fault}: after the restore, objects, watches, controllers and Nodes will not be verified here"
         yield warn("api-login", host.name, what, "set `paths.kubeconfig` to a kubeconfig on this host")
@@ -145,7 +149,7 @@ def api_login(host: Host, view: HostFacts) -> Iterator[Finding]:
         yield Finding(name="api-login", severity=Severity.INFO, host=host.name, what=what)
 
 
-def tools(host: Host, view: HostFacts, needed: frozenset[str]) -> Iterator[Finding]:
-    """Blocks if a program is missing from the host's PATH."""
-    if missing := sorted(needed & view.machine.missing_tools):
+def tools(host: Host, facts: HostFacts, needed: frozenset[str]) -> Iterator[Finding]:
+    """Block if a required tool is missing from the host's PATH."""
+    if missing := sorted(needed & facts.machine.missing_tools):
         yield block("tools", host.name, f"missing programs: {', '.join(missing)}", "install them")

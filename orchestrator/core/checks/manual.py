@@ -1,4 +1,4 @@
-"""Checks of the manual strategy alone: etcd's restore tool, and the owner of the data."""
+"""Checks for the manual strategy, in which etcd's own tool restores the data instead of a vendor's agent."""
 
 from __future__ import annotations
 
@@ -11,43 +11,43 @@ from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.finding import Finding, block, unchecked
 
 
-def manual(inventory: Inventory, views: Mapping[str, HostFacts], method: Method) -> Iterator[Finding]:
-    """Findings of all masters that only this strategy has."""
-    known = {host.name: views[host.name] for host in inventory.masters if host.name in views}
-    for name, view in known.items():
-        if view.member.config:
-            yield from _tool(name, view, method)
-        if view.machine.noexec:
+def manual(inventory: Inventory, facts_by_host: Mapping[str, HostFacts], method: Method) -> Iterator[Finding]:
+    """Check that every master can run a restore tool, and that the owner for its restored data is known."""
+    masters = {host.name: facts_by_host[host.name] for host in inventory.masters if host.name in facts_by_host}
+    for name, facts in masters.items():
+        if facts.member.config:
+            yield from _check_restore_tool(name, facts, method)
+        if facts.machine.noexec:
             yield block(
                 "noexec",
                 name,
-                "the filesystem of the state folder is mounted noexec: etcd's tool cannot run there",
-                "set `paths.state` to a folder from which programs may run",
+                "the filesystem of the state directory is mounted noexec: etcd's tool cannot run there",
+                "set `paths.state` to a directory on a filesystem without noexec",
             )
-        if view.member.config and not owner_of(view, known.values()):
-            owners = ", ".join(sorted({other.volume.owner for other in known.values() if other.volume.owner}))
+        if facts.member.config and not owner_of(facts, masters.values()):
+            owners = ", ".join(sorted({other.volume.owner for other in masters.values() if other.volume.owner}))
             yield block(
                 "owner",
                 name,
                 f"owner of the restored data unknown: it has no data, and the other masters differ: {owners}",
-                f"make an empty {view.member.config.member_path} on it, with the right owner and mode",
+                f"make an empty {facts.member.config.member_path} on it, with the right owner and mode",
             )
 
 
-def _tool(name: str, view: HostFacts, method: Method) -> Iterator[Finding]:
-    """Blocks without a tool that can restore for this master's etcd."""
-    version = view.member.version
+def _check_restore_tool(name: str, facts: HostFacts, method: Method) -> Iterator[Finding]:
+    """Block if there is no restore tool that is compatible with this master's etcd."""
+    version = facts.member.version
     if method.tool and not can_restore(method.tool, version):
         what = f"{method.tool.words} cannot restore for etcd {version}"
         yield block("tool", name, what, "name an etcdutl of etcd's version: --etcdutl FILE")
-    elif not method.brings_tool and best_tool(view.member.tools, version) is None:
-        found = ", ".join(tool.words for tool in view.member.tools)
+    elif not method.brings_tool and best_tool(facts.member.tools, version) is None:
+        available = ", ".join(tool.words for tool in facts.member.tools)
         what = (
-            f"{found} cannot restore for etcd {version}"
-            if found
+            f"{available} cannot restore for etcd {version}"
+            if available
             else "no etcdutl (or etcdctl before 3.6) on the host, in etcd's container or in its image"
         )
         yield block("tool", name, what, "name one to send: --etcdutl FILE")
-    elif not method.brings_tool and (tool := best_tool(view.member.tools, version)) and tool.place is ToolPlace.IMAGE:
+    elif not method.brings_tool and (tool := best_tool(facts.member.tools, version)) and tool.place is ToolPlace.IMAGE:
         what = f"whether the image {tool.path} has a restore tool; the run finds out before it stops anything"
         yield unchecked("tool", name, what, "if it has none, send one: --etcdutl FILE")

@@ -1,4 +1,4 @@
-"""Checks of what runs containers on a host: kubelet and the container runtime."""
+"""Checks of a host's kubelet and container runtime."""
 
 from __future__ import annotations
 
@@ -8,31 +8,33 @@ from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.inventory import Host, Role
 from orchestrator.core.model.finding import Finding, Severity, block, warn
 
-_ABSENT = ("", "not-found", "masked")
-"""A unit that is not there, or cannot start, has a finding of its own on hosts that a restore stops."""
+_UNAVAILABLE_STATES = ("", "not-found", "masked")
+"""States of a missing or masked unit. On the hosts that a restore stops, another check reports them."""
 
 
-def node(host: Host, view: HostFacts) -> Iterator[Finding]:
-    """Findings for a kubelet or a runtime that is down or hangs. What a run has stopped stays down until that run goes
-    on or is undone."""
+def node(host: Host, facts: HostFacts) -> Iterator[Finding]:
+    """Report a kubelet or container runtime that is down or hung.
+
+    A kubelet that an open run has stopped stays down until that run is resumed or undone, so it only gets a warning.
+    """
     kubelet = f"{host.units.kubelet}.service"
-    state = view.machine.units.get(kubelet, "")
+    state = facts.machine.units.get(kubelet, "")
     if state in ("", "not-found"):
-        return  # this host runs no pods, for example etcd alone: it needs no runtime
-    yield from _certificate(host, view)
-    if view.markers.hold:
+        return  # this host runs no pods (for example, only etcd), so it needs no runtime
+    yield from _check_kubelet_certificate(host, facts)
+    if facts.markers.hold:
         if state != "active":
-            what = f"{kubelet} is {state}: run {view.markers.hold} holds it down"
+            what = f"{kubelet} is {state}: run {facts.markers.hold} holds it down"
             yield warn("kubelet-down", host.name, what, "see `status`; then `resume`, `abort` or `rollback`")
         return
-    yield from _kubelet(host, view, kubelet, state)
-    yield from _runtime(host, view)
+    yield from _check_kubelet(host, facts, kubelet, state)
+    yield from _check_runtime(host, facts)
 
 
-def _certificate(host: Host, view: HostFacts) -> Iterator[Finding]:
-    """Report an expired client certificate of kubelet, unless `core.checks.needs` reports the same file."""
-    certificate = view.kubelet.certificate
-    if certificate is None or any(other.path == certificate.path for other in view.needs.certificates):
+def _check_kubelet_certificate(host: Host, facts: HostFacts) -> Iterator[Finding]:
+    """Report an expired kubelet client certificate, unless the control plane's expiry check covers the same file."""
+    certificate = facts.kubelet.certificate
+    if certificate is None or any(other.path == certificate.path for other in facts.needs.certificates):
         return
     if certificate.state == "expired":
         what = (
@@ -42,47 +44,49 @@ def _certificate(host: Host, view: HostFacts) -> Iterator[Finding]:
         remedy = "renew it before the restore"
         if host.role is Role.WORKER:
             remedy += f", or skip this worker: --without {host.name}"
-        yield _of(host, block("certificate-expiry", host.name, what, remedy, can_override=True))
+        yield _soften_on_worker(host, block("certificate-expiry", host.name, what, remedy, can_override=True))
 
 
-def _kubelet(host: Host, view: HostFacts, unit: str, state: str) -> Iterator[Finding]:
+def _check_kubelet(host: Host, facts: HostFacts, unit: str, state: str) -> Iterator[Finding]:
     if state == "masked" and host.role is Role.WORKER:
         yield warn("kubelet-down", host.name, f"{unit} is masked: it cannot be restarted", f"systemctl unmask {unit}")
     elif state in ("failed", "activating"):
         what = f"{unit} does not stay up ({state}): it would not start the control plane again"
         remedy = f"read why: journalctl -u {unit} -n 50"
-        yield _of(host, block("kubelet-down", host.name, what, remedy, can_override=True))
-    elif state not in ("active", *_ABSENT):
+        yield _soften_on_worker(host, block("kubelet-down", host.name, what, remedy, can_override=True))
+    elif state not in ("active", *_UNAVAILABLE_STATES):
         what = f"{unit} is {state}: nothing restarts the containers of this host"
-        is_empty = host.role is Role.MASTER and view.member.config and not view.volume.members_on_disk
-        leave = "leave it down until the restore starts it: without data, etcd would start an empty cluster"
-        yield warn("kubelet-down", host.name, what, leave if is_empty else f"systemctl start {unit}")
-    elif state == "active" and view.machine.kubelet_health not in ("", "ok"):
-        what = f"{unit} runs, but is not well: {view.machine.kubelet_health}"
+        has_no_data = host.role is Role.MASTER and facts.member.config and not facts.volume.members_on_disk
+        leave_down = "leave it down until the restore starts it: without data, etcd would start an empty cluster"
+        yield warn("kubelet-down", host.name, what, leave_down if has_no_data else f"systemctl start {unit}")
+    elif state == "active" and facts.machine.kubelet_health not in ("", "ok"):
+        what = f"{unit} runs, but is unhealthy: {facts.machine.kubelet_health}"
         yield warn("kubelet-down", host.name, what, f"systemctl restart {unit}")
 
 
-def _runtime(host: Host, view: HostFacts) -> Iterator[Finding]:
-    """Kubelet can neither end nor start a container without its runtime."""
-    for name in view.machine.hung_runtimes:
-        what = f"{name} runs, but does not answer: kubelet can neither stop nor start containers"
-        yield _of(host, block("runtime-down", host.name, what, f"systemctl restart {name}", can_override=True))
-    states = {unit: state for unit, state in view.machine.runtimes.items() if state != "not-found"}
+def _check_runtime(host: Host, facts: HostFacts) -> Iterator[Finding]:
+    """Report a runtime that is down or hung, because kubelet can neither stop nor start containers without it."""
+    for name in facts.machine.hung_runtimes:
+        what = f"{name} runs, but does not respond: kubelet can neither stop nor start containers"
+        yield _soften_on_worker(
+            host, block("runtime-down", host.name, what, f"systemctl restart {name}", can_override=True)
+        )
+    states = {unit: state for unit, state in facts.machine.runtimes.items() if state != "not-found"}
     own = f"{host.units.runtime}.service"
-    if view.kubelet.runtime and own in states:  # another runtime that is up does not help
+    if facts.kubelet.runtime and own in states:  # another runtime that is up does not help
         states = {own: states[own]}
     if not states or "active" in states.values():
         return
     unit = own if own in states else min(states)
     what = f"{unit} is {states[unit]}: no container can start"
-    if unit in view.machine.units and states[unit] != "masked":  # the run itself starts it
+    if unit in facts.machine.units and states[unit] != "masked":  # the run itself starts it
         yield warn("runtime-down", host.name, what, f"systemctl start {unit}")
-    elif unit not in view.machine.units:
-        first = f"systemctl unmask {unit} && " if states[unit] == "masked" else ""
-        remedy = f"{first}systemctl start {unit}"
-        yield _of(host, block("runtime-down", host.name, what, remedy, can_override=True))
+    elif unit not in facts.machine.units:
+        unmask = f"systemctl unmask {unit} && " if states[unit] == "masked" else ""
+        remedy = f"{unmask}systemctl start {unit}"
+        yield _soften_on_worker(host, block("runtime-down", host.name, what, remedy, can_override=True))
 
 
-def _of(host: Host, finding: Finding) -> Finding:
-    """The finding, as a warning on a worker: a restore does not depend on workers."""
+def _soften_on_worker(host: Host, finding: Finding) -> Finding:
+    """Turn the finding into a warning if the host is a worker, because a restore does not depend on workers."""
     return finding.model_copy(update={"severity": Severity.WARN}) if host.role is Role.WORKER else finding

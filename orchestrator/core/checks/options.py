@@ -1,4 +1,4 @@
-"""The options of a restore that change its checks."""
+"""The options of a restore that affect its checks."""
 
 from __future__ import annotations
 
@@ -13,8 +13,15 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class Method:
-    """The strategy of a restore. ``brings_tool``: etcd's tools on the masters do not matter, because the operator
-    brings ``tool`` or nothing is restored. ``takes_over`` is the run that the restore takes over from."""
+    """The options that determine how a restore is carried out.
+
+    Attributes:
+        strategy: `aided` if a vendor's agent restores the data, `manual` if etcd's own tool does.
+        brings_tool: Whether the restore tools on the masters are irrelevant, because the operator supplies ``tool`` or
+            because nothing is restored.
+        tool: The restore tool that the operator supplies, if any.
+        takes_over: The id of the open run that this restore takes over, if any.
+    """
 
     strategy: StrategyName = "aided"
     brings_tool: bool = False

@@ -1,4 +1,4 @@
-"""Checks of the members together: which are down, is there a quorum, and what can be done about it."""
+"""Check which members are down and whether the cluster has a quorum, and suggest what to do about it."""
 
 from __future__ import annotations
 
@@ -10,76 +10,80 @@ from orchestrator.core.model.finding import Finding, Severity, block, warn
 from orchestrator.core.text import format_utc, pluralize
 
 
-def quorum(inventory: Inventory, views: Mapping[str, HostFacts], *, restores: bool) -> Iterator[Finding]:
-    """Names each member that is down. Blocks a restore if there is a quorum: it would lose everything written since the
-    snapshot. Without a restore, a quorum is good news."""
-    known = {host.name: views[host.name] for host in inventory.masters if host.name in views}
-    newborn = [name for name, view in known.items() if view.member.is_newborn]
-    silent = [name for name, view in known.items() if view.member.config and view.member.live is None]
-    down = [name for name in silent if name not in newborn]
-    healthy = [view for view in known.values() if view.member.has_quorum]
-    yield from (_newborn(name, others_are_well=bool(healthy)) for name in newborn)
+def quorum(inventory: Inventory, facts_by_host: Mapping[str, HostFacts], *, restores: bool) -> Iterator[Finding]:
+    """Report each member that is down, and the state of the quorum.
+
+    If ``restores`` is true, a working quorum is a blocker, because the restore would discard everything written since
+    the snapshot. Otherwise it is only reported as information.
+    """
+    masters = {host.name: facts_by_host[host.name] for host in inventory.masters if host.name in facts_by_host}
+    fresh = [name for name, facts in masters.items() if facts.member.is_newborn]
+    unresponsive = [name for name, facts in masters.items() if facts.member.config and facts.member.live is None]
+    down = [name for name in unresponsive if name not in fresh]
+    healthy = [facts for facts in masters.values() if facts.member.has_quorum]
+    yield from (_new_cluster_finding(name, others_are_healthy=bool(healthy)) for name in fresh)
     for name in down:
-        remedy = _replace(name, known[name]) if healthy else ""
-        yield warn("member-down", name, f"etcd does not answer; {_last_write(known[name])}", remedy)
-    if any(view.member.live and view.member.live.wants_user for view in healthy):
+        remedy = _member_down_remedy(name, masters[name]) if healthy else ""
+        yield warn("member-down", name, f"etcd does not respond; {_describe_last_write(masters[name])}", remedy)
+    if any(facts.member.live and facts.member.live.wants_user for facts in healthy):
         what = "etcd's authentication is enabled: no safety snapshot will be taken before the restore"
         yield warn("etcd-auth", "", what, "take one first: etcdctl --user root snapshot save FILE")
     if healthy:
-        alarms = sorted({alarm for view in healthy if view.member.live for alarm in view.member.live.alarms or ()})
-        yield _healthy(max(view.member.revision for view in healthy), silent, alarms, restores=restores)
-    elif silent:
-        yield _lost(inventory, [name for name, view in known.items() if view.member.live])
+        alarms = sorted({alarm for facts in healthy if facts.member.live for alarm in facts.member.live.alarms or ()})
+        yield _healthy_quorum_finding(
+            max(facts.member.revision for facts in healthy), unresponsive, alarms, restores=restores
+        )
+    elif unresponsive:
+        yield _lost_quorum_finding(inventory, [name for name, facts in masters.items() if facts.member.live])
 
 
-def _newborn(host: str, *, others_are_well: bool) -> Finding:
-    """What a member says that starts on an empty disk is true of its own cluster only."""
-    what = "etcd has begun a new, empty cluster here, as on an empty disk: the other masters have the real data"
+def _new_cluster_finding(host: str, *, others_are_healthy: bool) -> Finding:
+    """Return the warning for a member that started on an empty disk and formed a cluster of its own."""
+    what = "etcd has started a new, empty cluster here, as on an empty disk: the other masters have the real data"
     remedy = "do not use it: `salvage` saves the others' data, if there is no newer backup"
-    if others_are_well:
+    if others_are_healthy:
         remedy = f"replace its data by a copy of the others: `join {host}`"
     return warn("new-cluster", host, what, remedy)
 
 
-def _replace(name: str, view: HostFacts) -> str:
-    """On an empty disk a member that the others still list cannot start."""
-    if not view.volume.members_on_disk:
+def _member_down_remedy(name: str, facts: HostFacts) -> str:
+    """Return the remedy for a member that is down. A listed member cannot start on an empty disk, so it must join."""
+    if not facts.volume.members_on_disk:
         return f"do not start it: `join {name}` gives it a copy of the others' data"
     return f"start it; if it does not stay up, `join {name}` replaces its data by a copy of the others"
 
 
-def _last_write(view: HostFacts) -> str:
-    if not view.volume.data_written_s:
-        return "it has no data" if not view.volume.members_on_disk else "the last write to its data is unknown"
-    return f"its data was last written at {format_utc(view.volume.data_written_s)}"
+def _describe_last_write(facts: HostFacts) -> str:
+    if not facts.volume.data_written_s:
+        return "it has no data" if not facts.volume.members_on_disk else "the last write to its data is unknown"
+    return f"its data was last written at {format_utc(facts.volume.data_written_s)}"
 
 
-def _healthy(revision: int, down: list[str], alarms: list[str], *, restores: bool) -> Finding:
+def _healthy_quorum_finding(revision: int, down: list[str], alarms: list[str], *, restores: bool) -> Finding:
     without = f" without {', '.join(down)}" if down else ""
     kind = f"quorum with the alarm {' and '.join(alarms)}" if alarms else "healthy quorum"
     what = f"the cluster has a {kind}{without}, at revision {revision}"
     if not restores:
         return Finding(name="quorum-healthy", severity=Severity.INFO, what=what)
-    instead = f"`join {down[0]}` replaces the member that is down" if down else "for one bad member use `join HOST`"
-    instead += "; to get deleted objects back use `recover`"
+    alternative = f"`join {down[0]}` replaces the member that is down" if down else "for one bad member use `join HOST`"
+    alternative += "; to get deleted objects back use `recover`"
     return block(
         "quorum-healthy",
         "",
         f"{what}: a restore deletes all newer writes",
-        f"{instead}; to restore anyway: --override quorum-healthy",
+        f"{alternative}; to restore anyway: --override quorum-healthy",
         can_override=True,
     )
 
 
-def _lost(inventory: Inventory, answering: list[str]) -> Finding:
+def _lost_quorum_finding(inventory: Inventory, responding: list[str]) -> Finding:
     members = len(inventory.masters) + len(inventory.left_out)
-    missing = members // 2 + 1 - len(answering)
+    missing = members // 2 + 1 - len(responding)
     remedy = f"start {pluralize(missing, 'member')} to get the quorum back, or restore a snapshot"
-    if not answering:
-        return warn("quorum-lost", "", "no member of etcd answers", remedy)
+    if not responding:
+        return warn("quorum-lost", "", "no etcd member responds", remedy)
     if missing <= 0:
-        remedy = "read the logs of etcd there: they say why"
-    what = (
-        f"{len(answering)} of {pluralize(members, 'member')} answering, on {', '.join(answering)}: there is no quorum"
-    )
-    return warn("quorum-lost", "", what, f"{remedy}; `backup` saves what {answering[0]} has")
+        remedy = "read etcd's logs on these masters for the cause"
+    hosts = ", ".join(responding)
+    what = f"{len(responding)} of {pluralize(members, 'member')} responding, on {hosts}: there is no quorum"
+    return warn("quorum-lost", "", what, f"{remedy}; `backup` saves what {responding[0]} has")

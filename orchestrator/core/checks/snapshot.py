@@ -1,4 +1,4 @@
-"""Checks of the snapshot: does it fit the cluster that it is restored to."""
+"""Check that the snapshot matches the cluster that it is restored to."""
 
 from __future__ import annotations
 
@@ -13,39 +13,39 @@ from orchestrator.core.text import join_names, shell_line
 if TYPE_CHECKING:
     from orchestrator.etcd.snapshot import SnapshotFacts
 
-_PAUSED = '{"spec":{"paused":true}}'
+_PAUSE_PATCH = '{"spec":{"paused":true}}'
 
 
 def snapshot_fits(snapshot: SnapshotFacts, masters: Sequence[tuple[Host, HostFacts]]) -> Iterator[Finding]:
-    """Findings of the snapshot file. Blocks if it is from another cluster: its members have other names."""
-    names = {view.member.config.member for _, view in masters if view.member.config}
-    came_from = {member.name for member in snapshot.members}
-    known = names.union(*(view.member.config.initial_cluster for _, view in masters if view.member.config))
-    if names and came_from and not came_from & known:
+    """Check the snapshot's origin and alarms. Block if its member names show that it is from another cluster."""
+    names = {facts.member.config.member for _, facts in masters if facts.member.config}
+    snapshot_members = {member.name for member in snapshot.members}
+    cluster_members = names.union(*(facts.member.config.initial_cluster for _, facts in masters if facts.member.config))
+    if names and snapshot_members and not snapshot_members & cluster_members:
         yield block(
             "other-cluster",
             "",
-            f"snapshot of members {', '.join(sorted(came_from))}; the masters are {', '.join(sorted(names))}",
+            f"snapshot of members {', '.join(sorted(snapshot_members))}; the masters are {', '.join(sorted(names))}",
             "take a snapshot of this cluster; if you have renamed the members: --override other-cluster",
             can_override=True,
         )
-    elif others := came_from - known:
+    elif others := snapshot_members - cluster_members:
         what = f"snapshot with members that are not masters here: {', '.join(sorted(others))}"
         yield warn(
             "other-members", "", what, "make sure that it is a snapshot of this cluster; members may have changed since"
         )
     yield from same_kubernetes(snapshot, masters)
-    yield from _managed(snapshot)
+    yield from _check_cluster_api(snapshot)
     yield from alarms(snapshot)
 
 
 def nodes_fit(snapshot: SnapshotFacts, hosts: Iterable[tuple[Host, HostFacts]]) -> Iterator[Finding]:
-    """Warns of hosts with a kubelet whose Node the snapshot lacks: they are newer than it, or other machines."""
+    """Warn about hosts with a kubelet whose Node is not in the snapshot: they are newer, or are other machines."""
     new = [
         host.node
-        for host, view in hosts
+        for host, facts in hosts
         if host.node not in snapshot.nodes
-        and view.machine.units.get(f"{host.units.kubelet}.service", "not-found") != "not-found"
+        and facts.machine.units.get(f"{host.units.kubelet}.service", "not-found") != "not-found"
     ]
     if snapshot.nodes and new:
         what = f"the snapshot has no Node of {join_names(new)}: these machines are newer, or have other names"
@@ -57,7 +57,11 @@ def nodes_fit(snapshot: SnapshotFacts, hosts: Iterable[tuple[Host, HostFacts]]) 
 
 
 def alarms(snapshot: SnapshotFacts) -> Iterator[Finding]:
-    """Blocks if etcd had found the data corrupt; a lack of space is over once the restored cluster has some."""
+    """Report the alarms that are stored in the snapshot.
+
+    CORRUPT is a blocker. NOSPACE is only a warning, because the run clears it. With etcd's authentication enabled, the
+    run cannot clear any alarm, so every alarm blocks.
+    """
     if snapshot.alarms and snapshot.auth_enabled:
         what = "the snapshot has an alarm and etcd's authentication: the run cannot clear it, and etcd stays read-only"
         remedy = (
@@ -75,27 +79,30 @@ def alarms(snapshot: SnapshotFacts) -> Iterator[Finding]:
             yield warn("alarm", "", what, "find out why it was there, or etcd raises it again")
 
 
-def _managed(snapshot: SnapshotFacts) -> Iterator[Finding]:
+def _check_cluster_api(snapshot: SnapshotFacts) -> Iterator[Finding]:
     """Warn that Cluster API's health checks would replace masters during the outage."""
     for namespace, _, name in (cluster.rpartition("/") for cluster in snapshot.managed_by):
         what = "Cluster API manages these Nodes: unless the Cluster is paused, it replaces masters during the outage"
         pause = ("kubectl", "patch", "cluster", name, "-n", namespace or "default", "--type=merge", "-p")
-        remedy = f"in the management cluster, run: {shell_line((*pause, _PAUSED))}; set it to false afterwards"
+        remedy = f"in the management cluster, run: {shell_line((*pause, _PAUSE_PATCH))}; set it to false afterwards"
         yield warn("cluster-api", "", what, remedy)
 
 
 def same_kubernetes(snapshot: SnapshotFacts, masters: Sequence[tuple[Host, HostFacts]]) -> Iterator[Finding]:
-    """Blocks if kube-system's UID differs: members may have equal names in two clusters, but this UID is unique."""
-    if why := _why_not_compared(snapshot, [view.member.live for _, view in masters if view.member.live]):
-        what = f"whether the snapshot is of this Kubernetes cluster: {why}"
+    """Block if the UID of the kube-system namespace differs between the snapshot and the running cluster.
+
+    Two clusters may use the same member names, but this UID is unique.
+    """
+    if reason := _why_not_compared(snapshot, [facts.member.live for _, facts in masters if facts.member.live]):
+        what = f"whether the snapshot is of this Kubernetes cluster: {reason}"
         yield unchecked("other-cluster", "", what, "make sure that it is: `snapshot inspect` shows its Nodes")
-    for host, view in masters:
-        runs = view.member.live.kube_system_uid if view.member.live else None
-        if runs and snapshot.kube_system_uid and runs != snapshot.kube_system_uid:
+    for host, facts in masters:
+        live_uid = facts.member.live.kube_system_uid if facts.member.live else None
+        if live_uid and snapshot.kube_system_uid and live_uid != snapshot.kube_system_uid:
             yield block(
                 "other-cluster",
                 host.name,
-                f"snapshot of another Kubernetes cluster: it has {snapshot.kube_system_uid}, this one {runs} "
+                f"snapshot of another Kubernetes cluster: it has {snapshot.kube_system_uid}, this one {live_uid} "
                 "(the UID of the namespace kube-system)",
                 "take a snapshot of this cluster; to replace this cluster: --override other-cluster",
                 can_override=True,
@@ -109,4 +116,4 @@ def _why_not_compared(snapshot: SnapshotFacts, members: Sequence[LiveMember]) ->
         return ""
     if any(member.answers_clients for member in members):
         return "etcd's gateway does not show the namespace kube-system"
-    return "no member answers clients"
+    return "no member responds to clients"

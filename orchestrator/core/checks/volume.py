@@ -1,4 +1,4 @@
-"""Checks of the disks: is it certain where the data is, and is there enough free space."""
+"""Checks of a master's disks: whether the location of etcd's data is certain, and whether there is enough space."""
 
 from __future__ import annotations
 
@@ -21,117 +21,125 @@ if TYPE_CHECKING:
 WAL_BYTES = 2 * 64_000_000
 
 
-def data_volume(host: Host, view: HostFacts, method: Method) -> Iterator[Finding]:
-    """Blocks if the data's path is uncertain (vendor's page, "Addendum: locating etcd data volume")."""
-    etcd = view.member.config
+def data_volume(host: Host, facts: HostFacts, method: Method) -> Iterator[Finding]:
+    """Block if the location of etcd's data is uncertain, or if the data cannot be moved aside safely.
+
+    Source: the vendor's page "Backup and restore of etcd database", "Addendum: locating etcd data volume".
+    """
+    etcd = facts.member.config
     if etcd is None:
         return
     remedy = "find out which is right, and set `paths.data` for this host in the inventory"
     if (
-        (view.member.other_data or method.strategy == "aided")
-        and view.member.other_data != etcd.data
+        (facts.member.other_data or method.strategy == "aided")
+        and facts.member.other_data != etcd.data
         and not host.paths.data
     ):
         yield block(
             "data-volume",
             host.name,
             f"etcd's data volume is {etcd.data} in the manifest, but "
-            f"{view.member.other_source} says {view.member.other_data or 'nothing'}",
+            f"{facts.member.other_source} says {facts.member.other_data or 'nothing'}",
             remedy,
         )
-    if view.volume.data_disk is None:
+    if facts.volume.data_disk is None:
         yield block("data-volume", host.name, f"the data volume {etcd.data} does not exist", "mount the volume")
-    strangers = [path for path in view.volume.members_on_disk if path != etcd.member_path]
-    if strangers and etcd.member_path not in view.volume.members_on_disk:
-        yield block("data-volume", host.name, f"etcd's data is in {strangers[0]}, not in {etcd.member_path}", remedy)
-    # If etcd's own settings name an empty folder, its data was deleted while it ran: its next start does use that one.
-    is_misnamed = host.paths.data and view.member.live and not view.volume.members_on_disk
-    if view.volume.is_unused or is_misnamed:
-        what = f"its member answers, but does not run on {etcd.member_path}: a restore would replace other data"
-        remedy = "correct `paths.data`; if etcd's next start does use this folder: --override data-unused"
+    other_paths = [path for path in facts.volume.members_on_disk if path != etcd.member_path]
+    if other_paths and etcd.member_path not in facts.volume.members_on_disk:
+        yield block("data-volume", host.name, f"etcd's data is in {other_paths[0]}, not in {etcd.member_path}", remedy)
+    # This applies only to a path from the inventory. If etcd's own settings name an empty directory, the data was
+    # deleted while etcd ran, and etcd will use that directory at its next start.
+    is_misnamed = host.paths.data and facts.member.live and not facts.volume.members_on_disk
+    if facts.volume.is_unused or is_misnamed:
+        what = f"its member responds, but does not use {etcd.member_path}: a restore would replace the wrong data"
+        remedy = "correct `paths.data`; if etcd's next start does use this directory: --override data-unused"
         yield block("data-unused", host.name, what, remedy, can_override=True)
-    if view.volume.member_links:
-        what = f"{view.volume.member_links[0]} is a symbolic link: its target cannot be kept"
+    if facts.volume.member_links:
+        what = f"{facts.volume.member_links[0]} is a symbolic link: its target cannot be kept"
         yield block("data-volume", host.name, what, "stop etcd, and replace the link by the files")
-    if view.volume.mounts_within:
-        what = f"{view.volume.mounts_within[0]} is a mount point of its own: it cannot be set aside by a rename"
+    if facts.volume.mounts_within:
+        what = f"{facts.volume.mounts_within[0]} is a mount point of its own: it cannot be set aside by a rename"
         yield block("mount-point", host.name, what, "stop etcd, unmount it, and move its files to the volume")
-    yield from _log_apart(host, etcd, method)
-    yield from _armed(host, etcd, view, method)
+    yield from _check_wal_dir(host, etcd, method)
+    yield from _check_next_start(host, etcd, facts, method)
 
 
-def _armed(host: Host, etcd: EtcdConfig, view: HostFacts, method: Method) -> Iterator[Finding]:
-    """Blocks if a file would make etcd's next start do something, or if etcd's certificates cannot be read."""
+def _check_next_start(host: Host, etcd: EtcdConfig, facts: HostFacts, method: Method) -> Iterator[Finding]:
+    """Block if a trigger file schedules an action for etcd's next start, or if etcd's certificates cannot be read."""
     for name in ("command",) if method.takes_over else ("restore.db", "command"):  # a take-over renames restore.db
-        if name in view.volume.data_entries:
+        if name in facts.volume.data_entries:
             yield block(
                 "armed",
                 host.name,
                 f"{etcd.data}/{name} exists: somebody has scheduled an action for the next start of etcd",
                 f"find out who did, then move the file: {shell_line(('mv', f'{etcd.data}/{name}', '/root/'))}",
             )
-    if view.member.missing_certificates:
+    if facts.member.missing_certificates:
         yield block(
             "certificates",
             host.name,
-            f"cannot read etcd's certificates: {', '.join(view.member.missing_certificates)}",
+            f"cannot read etcd's certificates: {', '.join(facts.member.missing_certificates)}",
             "set `paths.certificates` for this host in the inventory",
         )
 
 
-def _log_apart(host: Host, etcd: EtcdConfig, method: Method) -> Iterator[Finding]:
-    """Blocks if a log outside the member's folder cannot be moved separately. The vendor's agent may not move it."""
+def _check_wal_dir(host: Host, etcd: EtcdConfig, method: Method) -> Iterator[Finding]:
+    """Block if a separate WAL directory overlaps the data, or if the vendor's agent restores and may not move it."""
     if etcd.wal_dir and method.strategy == "aided":
-        what = f"etcd's log is outside its data, in {etcd.wal_dir}: an old log with restored data destroys the data"
-        remedy = "remove --wal-dir from the manifest and move the log to the volume, or restore with --strategy manual"
+        what = f"etcd's WAL is outside its data, in {etcd.wal_dir}: an old WAL would corrupt the restored data"
+        remedy = "remove --wal-dir from the manifest and move the WAL to the volume, or restore with --strategy manual"
         yield block("wal-dir", host.name, what, remedy)
     elif etcd.wal_dir == posixpath.dirname(etcd.member_path) or etcd.wal_dir.startswith(f"{etcd.member_path}/"):
-        what = f"etcd's log is among its data, in {etcd.wal_dir}: the two cannot be told apart"
-        yield block("wal-dir", host.name, what, "stop etcd, move the log to another folder, and set --wal-dir to it")
+        what = f"etcd's WAL is among its data, in {etcd.wal_dir}: the two cannot be told apart"
+        yield block("wal-dir", host.name, what, "stop etcd, move the WAL to another directory, and set --wal-dir to it")
 
 
-def by_disk(wanted: Iterable[tuple[Disk, str, int]]) -> Iterator[tuple[Disk, str, int]]:
-    """The bytes needed on each filesystem, plus a tenth, with the first path that is on it."""
-    first: dict[str, tuple[Disk, str]] = {}
-    sums: Counter[str] = Counter()
-    for disk, path, needed in wanted:
-        first.setdefault(disk.device, (disk, path))
-        sums[disk.device] += needed
-    for device, (disk, path) in first.items():
-        yield disk, path, with_a_tenth(sums[device])
+def by_disk(requirements: Iterable[tuple[Disk, str, int]]) -> Iterator[tuple[Disk, str, int]]:
+    """Add up ``(disk, path, bytes)`` requirements by filesystem, and add a safety margin.
+
+    Each result names the first path that is on its filesystem.
+    """
+    first_by_device: dict[str, tuple[Disk, str]] = {}
+    bytes_by_device: Counter[str] = Counter()
+    for disk, path, needed in requirements:
+        first_by_device.setdefault(disk.device, (disk, path))
+        bytes_by_device[disk.device] += needed
+    for device, (disk, path) in first_by_device.items():
+        yield disk, path, with_a_tenth(bytes_by_device[device])
 
 
 def with_a_tenth(size_bytes: int) -> int:
+    """Return the size plus a safety margin of 10 %."""
     return size_bytes * 11 // 10
 
 
-def room(host: Host, view: HostFacts, snapshot: SnapshotFacts, method: Method) -> Iterator[Finding]:
-    """Blocks if a disk lacks free space or inodes.
+def room(host: Host, facts: HostFacts, snapshot: SnapshotFacts, method: Method) -> Iterator[Finding]:
+    """Block if a disk lacks the free space or inodes for a restore.
 
-    Needed are the pushed file, the parts of it that a transfer buffers meanwhile (deleted before the rest is
-    written), the restored database, and its log, which may be on its own disk. If the vendor's agent restores, add
-    the scheduled file and a copy of the old data; the manual strategy only renames the old data. With a quorum, any
-    master may get the safety snapshot.
+    Space is needed for the uploaded snapshot, the restored database and the WAL, which may have its own disk. The
+    transfer also needs a buffer, which is deleted before the rest is written. If the vendor's agent restores, it needs
+    another copy of the snapshot and a copy of the old data; the manual strategy only renames the old data. If there is
+    a quorum, any master may also have to store the safety snapshot.
     """
-    if view.volume.data_disk is None or view.member.config is None:
-        return  # each has a blocker of its own
-    if view.machine.state_disk is None:
+    if facts.volume.data_disk is None or facts.member.config is None:
+        return  # both cases have their own blocker
+    if facts.machine.state_disk is None:
         yield unchecked("disk", host.name, f"the free space under {host.paths.state}: df failed", "run df there")
         return
     data_bytes, state_bytes = snapshot.size_bytes, snapshot.size_bytes + (16 << 20)
-    state_bytes += view.volume.database_bytes if view.member.has_quorum else 0
-    data_bytes += snapshot.size_bytes + view.volume.data_bytes if method.strategy == "aided" else 0
-    wanted = (
-        (view.machine.state_disk, host.paths.state, state_bytes),
-        (view.volume.data_disk, view.member.config.data, data_bytes),
+    state_bytes += facts.volume.database_bytes if facts.member.has_quorum else 0
+    data_bytes += snapshot.size_bytes + facts.volume.data_bytes if method.strategy == "aided" else 0
+    requirements = (
+        (facts.machine.state_disk, host.paths.state, state_bytes),
+        (facts.volume.data_disk, facts.member.config.data, data_bytes),
         (
-            view.volume.wal_disk or view.volume.data_disk,
-            view.member.config.wal_dir or view.member.config.data,
+            facts.volume.wal_disk or facts.volume.data_disk,
+            facts.member.config.wal_dir or facts.member.config.data,
             WAL_BYTES,
         ),
     )
-    for disk, path, needed in by_disk(wanted):
-        if disk is view.machine.state_disk:
+    for disk, path, needed in by_disk(requirements):
+        if disk is facts.machine.state_disk:
             needed = max(needed, with_a_tenth(state_bytes + snapshot.size_bytes))
         if disk.free_bytes < needed:
             yield block(
@@ -140,18 +148,20 @@ def room(host: Host, view: HostFacts, snapshot: SnapshotFacts, method: Method) -
                 f"the disk under {path} has {disk.free_bytes >> 20} MiB free; {needed >> 20} MiB are needed",
                 "free some space, or set `paths.state` to a larger disk",
             )
-    yield from _image_collection(host, view, {disk.device: needed for disk, _, needed in by_disk(wanted)})
-    if view.volume.free_inodes is not None and view.volume.free_inodes < 1000:
-        yield block("disk", host.name, f"only {view.volume.free_inodes} inodes are free", "delete unneeded files there")
+    yield from _check_image_gc(host, facts, {disk.device: needed for disk, _, needed in by_disk(requirements)})
+    if facts.volume.free_inodes is not None and facts.volume.free_inodes < 1000:
+        yield block(
+            "disk", host.name, f"only {facts.volume.free_inodes} inodes are free", "delete unneeded files there"
+        )
 
 
-def _image_collection(host: Host, view: HostFacts, needed: Mapping[str, int]) -> Iterator[Finding]:
+def _check_image_gc(host: Host, facts: HostFacts, needed: Mapping[str, int]) -> Iterator[Finding]:
     """Warn if kubelet may delete the control plane's images, which are unused while their pods are stopped.
 
     Source: Kubernetes, pkg/kubelet/images/image_gc_manager.go.
     """
-    disk, threshold = view.machine.image_disk, view.machine.image_gc_percent
-    if disk is None or not disk.total_bytes or threshold >= 100 or not any(pod.part for pod in view.pods):
+    disk, threshold = facts.machine.image_disk, facts.machine.image_gc_percent
+    if disk is None or not disk.total_bytes or threshold >= 100 or not any(pod.part for pod in facts.pods):
         return
     percent = 100 - 100 * (disk.free_bytes - needed.get(disk.device, 0)) // disk.total_bytes
     if percent >= threshold:

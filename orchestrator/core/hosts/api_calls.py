@@ -1,6 +1,6 @@
-"""Requests to an API server, and its answers, which are data whatever they say. Pure.
+"""Requests to a Kubernetes API server and its responses. An error response is a value, not an exception.
 
-Both may contain Secrets: their texts never show a body.
+Bodies may contain Secrets, so they are left out of every ``repr``.
 """
 
 from __future__ import annotations
@@ -17,14 +17,17 @@ from orchestrator.core.text import to_int
 from orchestrator.core.timeouts import ANSWER_S
 
 JSON, MERGE_PATCH, APPLY_PATCH = "application/json", "application/merge-patch+json", "application/apply-patch+yaml"
-"""Media types of a body. YAML includes JSON."""
-_REQUESTS, _BODY_BYTES = 15, 1 << 20
-"""The most that one call of a host's script passes on."""
+"""Media types of a request body. The YAML type also accepts JSON, which is a subset of YAML."""
+_MAX_BATCH_REQUESTS, _MAX_BATCH_BYTES = 15, 1 << 20
+"""Limits on the requests that one run of the host script forwards."""
 
 
 @dataclass(frozen=True, slots=True)
 class ApiRequest:
-    """One request; ``path`` is quoted. It may be repeated: whoever sends it must know an answer to the second one."""
+    """One request to an API server. ``path`` is already URL-quoted, and ``media`` is the body's media type.
+
+    A request may be sent twice, so the caller must be able to handle the response to a repetition.
+    """
 
     method: str
     path: str
@@ -39,41 +42,47 @@ class ApiRequest:
 
 @dataclass(frozen=True, slots=True)
 class ApiResponse:
-    """What the API server said. ``status`` is HTTP's, 0 without an answer; ``body`` is empty if it is no object."""
+    """One response of an API server.
+
+    Attributes:
+        status: The HTTP status, or 0 if the server did not respond.
+        body: The decoded JSON object; empty if the body is not an object.
+    """
 
     status: int
     body: dict[str, Any] = field(default_factory=dict, repr=False)
 
     @property
     def is_good(self) -> bool:
+        """Whether the status indicates success."""
         return 200 <= self.status < 300
 
     @property
     def message(self) -> str:
-        """Why it refuses, in the API server's words."""
+        """The API server's error message, or a description of the status if there is none."""
         if not self.status:
-            return "no answer"
-        said = self.body.get("message")
-        return said if isinstance(said, str) and said else f"HTTP {self.status}"
+            return "no response"
+        message = self.body.get("message")
+        return message if isinstance(message, str) and message else f"HTTP {self.status}"
 
 
 def read_answer(status: int, body: str) -> ApiResponse:
-    """Read one answer."""
+    """Build a response from an HTTP status and a JSON body."""
     with suppress(ValueError, RecursionError):
-        found = json.loads(body)
-        if isinstance(found, dict):
-            return ApiResponse(status, found)
+        document = json.loads(body)
+        if isinstance(document, dict):
+            return ApiResponse(status, document)
     return ApiResponse(status)
 
 
-# --- through a host with an API server: templates/host/recover/ask.sh --------------------------------------------
+# --- Sending requests through a host that runs an API server: templates/host/recover/ask.sh ---
 
 FACTS = {"recover/ask.sh": "answers readyz unasked"}
 
 
 @dataclass(frozen=True, slots=True)
 class Door:
-    """How a host reaches its own API server."""
+    """The port, addresses and kubeconfig with which a host reaches its own API server."""
 
     port: int
     addresses: tuple[str, ...]
@@ -82,48 +91,53 @@ class Door:
 
 @dataclass(frozen=True, slots=True)
 class Answers:
-    """A host's answers; ``fault`` says why there are none."""
+    """The responses to one batch of requests. If there are none, ``fault`` gives the reason."""
 
     answers: tuple[ApiResponse, ...] = ()
     fault: str = ""
 
 
 def calls(requests: Sequence[ApiRequest]) -> Iterator[Sequence[ApiRequest]]:
-    """Split requests into as many as one call of the script passes on."""
-    call: list[ApiRequest] = []
+    """Split requests into batches that are small enough for one run of the host script."""
+    batch: list[ApiRequest] = []
     for request in requests:
-        if len(call) == _REQUESTS or (call and sum(len(it.text) for it in (*call, request)) > _BODY_BYTES):
-            yield call
-            call = []
-        call.append(request)
-    if call:
-        yield call
+        if len(batch) == _MAX_BATCH_REQUESTS or (
+            batch and sum(len(queued.text) for queued in (*batch, request)) > _MAX_BATCH_BYTES
+        ):
+            yield batch
+            batch = []
+        batch.append(request)
+    if batch:
+        yield batch
 
 
 def ask_script(door: Door, requests: Sequence[ApiRequest]) -> Script:
-    """The script that passes these requests on."""
+    """Return the host script that forwards these requests to the API server."""
     values: dict[str, str | tuple[str, ...]] = {
         "memory": "/run",
         "port": str(door.port),
         "addresses": " ".join(door.addresses),
         "kubeconfig": door.kubeconfig,
         "seconds": str(int(ANSWER_S)),
-        "requests": "".join(f"{it.method} {it.media} {it.path}\n{it.text}\n" for it in requests),
+        "requests": "".join(
+            f"{request.method} {request.media} {request.path}\n{request.text}\n" for request in requests
+        ),
     }
     return Script(file="recover/ask.sh", values=values, timeout_s=ANSWER_S * (len(requests) + 1))
 
 
 def read_answers(printed: str, expected: int) -> Answers:
-    """Parse what the script printed."""
+    """Parse the output of the host script, which should contain ``expected`` responses."""
     facts = parse_facts(printed)
     if not facts.get("readyz", "").strip():
-        return Answers(fault="its API server does not answer")
-    if unasked := facts.get("unasked", "").strip():
-        return Answers(fault=unasked)
-    found = tuple(_lines(facts.get("answers", "").split("\n")))
-    return Answers(found) if len(found) == expected else Answers(fault="its answer is incomplete")
+        return Answers(fault="its API server does not respond")
+    if reason := facts.get("unasked", "").strip():
+        return Answers(fault=reason)
+    responses = tuple(_responses_in(facts.get("answers", "").split("\n")))
+    return Answers(responses) if len(responses) == expected else Answers(fault="its response is incomplete")
 
 
-def _lines(lines: Iterable[str]) -> Iterator[ApiResponse]:
+def _responses_in(lines: Iterable[str]) -> Iterator[ApiResponse]:
+    """Parse lines that each consist of a JSON body followed by a three-digit HTTP status."""
     for line in filter(None, lines):
         yield read_answer(to_int(line[-3:]), line[:-3])

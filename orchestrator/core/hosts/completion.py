@@ -1,4 +1,4 @@
-"""Completes an inventory with what only the hosts know: container runtime, Node name, and a login to the API server.
+"""Complete an inventory with what only the hosts know: their container runtime, Node name and kubeconfig.
 
 A plan contains the completed inventory, so later attempts and undo commands use the same values.
 """
@@ -16,89 +16,95 @@ from orchestrator.core.inventory.inventory import Host, Inventory, Role
 from orchestrator.core.inventory.values import is_host_path
 
 NodeAddresses = Mapping[str, str]
-"""The internal address of each Node by its name; empty if it has none."""
+"""The internal address of each Node, by Node name. The address is empty if the Node has none."""
 
 
-def complete(inventory: Inventory, views: Mapping[str, HostFacts], nodes: NodeAddresses) -> Inventory:
+def complete(inventory: Inventory, facts_by_host: Mapping[str, HostFacts], nodes: NodeAddresses) -> Inventory:
     """Return the inventory with each host's real runtime, Node and kubeconfig. ``nodes`` may be empty."""
-    nodes_at: dict[str, list[str]] = {}
+    nodes_by_address: dict[str, list[str]] = {}
     for name, address in nodes.items():
-        nodes_at.setdefault(address, []).append(name)
+        nodes_by_address.setdefault(address, []).append(name)
     hosts = []
     for host in inventory.hosts:
-        view = views.get(host.name) or HostFacts(host.name)
-        found = {
-            "node": _node_of(host, view, nodes, nodes_at),
-            "units": host.units.model_copy(update={"runtime": runtime_unit(host, view)}),
-            "paths": host.paths.model_copy(update={"kubeconfig": find_login(host, view) or host.paths.kubeconfig}),
+        facts = facts_by_host.get(host.name) or HostFacts(host.name)
+        updates = {
+            "node": _find_node_name(host, facts, nodes, nodes_by_address),
+            "units": host.units.model_copy(update={"runtime": runtime_unit(host, facts)}),
+            "paths": host.paths.model_copy(update={"kubeconfig": find_login(host, facts) or host.paths.kubeconfig}),
         }
-        hosts.append(host if host.role is Role.BASTION else host.model_copy(update=found))
+        hosts.append(host if host.role is Role.BASTION else host.model_copy(update=updates))
     return inventory.model_copy(update={"hosts": tuple(hosts)})
 
 
-def as_planned(inventory: Inventory, planned: Inventory, views: Mapping[str, HostFacts]) -> Inventory:
-    """Fill in what the hosts cannot show while their services are stopped, from the inventory of an earlier plan."""
-    before = {host.name: host for host in planned.hosts}
+def as_planned(inventory: Inventory, planned: Inventory, facts_by_host: Mapping[str, HostFacts]) -> Inventory:
+    """Fill in the runtimes and Node names that stopped hosts cannot report, from the inventory of a previous plan."""
+    planned_hosts = {host.name: host for host in planned.hosts}
     hosts = []
     for host in inventory.hosts:
-        earlier, view = before.get(host.name, host), views.get(host.name) or HostFacts(host.name)
-        shows_runtime = view.kubelet.runtime and not view.markers.hold  # a hold is on the units of the earlier plan
-        units = host.units if shows_runtime else host.units.model_copy(update={"runtime": earlier.units.runtime})
-        node = host.node if names_its_node(host, view) else earlier.node
+        planned_host, facts = planned_hosts.get(host.name, host), facts_by_host.get(host.name) or HostFacts(host.name)
+        # While a run holds the host's units down, keep the runtime that its plan named.
+        shows_runtime = facts.kubelet.runtime and not facts.markers.hold
+        units = host.units if shows_runtime else host.units.model_copy(update={"runtime": planned_host.units.runtime})
+        node = host.node if names_its_node(host, facts) else planned_host.node
         hosts.append(host.model_copy(update={"node": node, "units": units}))
     return inventory.model_copy(update={"hosts": tuple(hosts)})
 
 
-def runtime_unit(host: Host, view: HostFacts) -> str:
-    """Return the unit of the runtime that runs the host's pods.
+def runtime_unit(host: Host, facts: HostFacts) -> str:
+    """Return the unit of the container runtime that runs the host's pods.
 
-    Without evidence from the pods or the kubelet, the declared unit counts, unless only another runtime is installed.
+    If neither the pods nor kubelet reveal the runtime, return the unit from the inventory, unless the only runtime
+    that is installed is a different one.
     """
-    declared, runtime = host.units.runtime, view.kubelet.runtime
+    declared, runtime = host.units.runtime, facts.kubelet.runtime
     if runtime == DOCKER:
         return DOCKER if declared in CRI_RUNTIMES else declared  # Docker's unit may have another name
-    installed = [unit.removesuffix(".service") for unit, state in view.machine.runtimes.items() if state != "not-found"]
+    installed = [
+        unit.removesuffix(".service") for unit, state in facts.machine.runtimes.items() if state != "not-found"
+    ]
     if not runtime and declared == DOCKER and len(installed) == 1 and installed[0] in CRI_RUNTIMES:
         return installed[0]
     return runtime or declared
 
 
-def names_its_node(host: Host, view: HostFacts) -> bool:
+def names_its_node(host: Host, facts: HostFacts) -> bool:
     """Return whether the host's Node is known without a list of the cluster's Nodes."""
-    return bool(view.kubelet.certified_name or view.kubelet.configured_name) or host.node != host.name
+    return bool(facts.kubelet.certified_name or facts.kubelet.configured_name) or host.node != host.name
 
 
-def _node_of(host: Host, view: HostFacts, nodes: NodeAddresses, nodes_at: Mapping[str, list[str]]) -> str:
-    """Find the host's Node. The certificate comes first: the API server lets a kubelet update no other Node."""
-    if view.kubelet.certified_name:
-        return view.kubelet.certified_name
+def _find_node_name(
+    host: Host, facts: HostFacts, nodes: NodeAddresses, nodes_by_address: Mapping[str, list[str]]
+) -> str:
+    """Find the host's Node name. The certificate takes precedence, because a kubelet may update only that Node."""
+    if facts.kubelet.certified_name:
+        return facts.kubelet.certified_name
     if host.node != host.name:  # declared in the inventory
         return host.node
-    hostname = node_name(view.machine.hostname)
-    if view.kubelet.configured_name or hostname in nodes:
-        return view.kubelet.configured_name or hostname
-    addresses = {address for address in (host.address, *view.machine.own_addresses) if not is_loopback(address)}
-    matches = [name for address in addresses for name in nodes_at.get(address, ()) if node_name(name) == name]
+    hostname = node_name(facts.machine.hostname)
+    if facts.kubelet.configured_name or hostname in nodes:
+        return facts.kubelet.configured_name or hostname
+    addresses = {address for address in (host.address, *facts.machine.own_addresses) if not is_loopback(address)}
+    matches = [name for address in addresses for name in nodes_by_address.get(address, ()) if node_name(name) == name]
     if len(matches) == 1:
         return matches[0]
     is_new_node = bool(nodes) and host.name not in nodes
     return hostname if is_new_node and hostname else host.name
 
 
-def login_candidates(host: Host, view: HostFacts) -> tuple[str, ...]:
-    """Return the kubeconfigs that may give a login to the host's API server, the best first.
+def login_candidates(host: Host, facts: HostFacts) -> tuple[str, ...]:
+    """Return the kubeconfigs that may grant access to the host's API server, the best first.
 
     The controller-manager's user may list and watch everything, which is all that the verification does (Kubernetes,
-    plugin/pkg/auth/authorizer/rbac/bootstrappolicy/policy.go). A path that the inventory names is the only candidate.
+    plugin/pkg/auth/authorizer/rbac/bootstrappolicy/policy.go). If the inventory names a path, it is the only candidate.
     """
     if host.paths.kubeconfig != Paths().kubeconfig:
         return (host.paths.kubeconfig,)
-    flags = dict(flag for pod in view.pods if pod.part is Part.CONTROLLER_MANAGER for flag in pod.flags)
+    flags = dict(flag for pod in facts.pods if pod.part is Part.CONTROLLER_MANAGER for flag in pod.flags)
     others = ("/etc/kubernetes/super-admin.conf", flags.get("kubeconfig", ""), "/root/.kube/config")
     return (host.paths.kubeconfig, *filter(is_host_path, others))
 
 
-def find_login(host: Host, view: HostFacts) -> str:
-    """Return the first candidate that gives a login; empty if none does."""
-    usable = {path for path, fault in view.needs.logins if not fault}
-    return next((path for path in login_candidates(host, view) if path in usable), "")
+def find_login(host: Host, facts: HostFacts) -> str:
+    """Return the first candidate kubeconfig that works, or an empty string if none does."""
+    usable = {path for path, fault in facts.needs.logins if not fault}
+    return next((path for path in login_candidates(host, facts) if path in usable), "")

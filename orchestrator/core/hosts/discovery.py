@@ -1,4 +1,4 @@
-"""What one master knows of its cluster: members, API servers, other nodes. Pure."""
+"""Discover a cluster's members, API servers and workers from a single master."""
 
 from __future__ import annotations
 
@@ -20,61 +20,68 @@ from orchestrator.kubernetes.nodes import Node, read_node
 from orchestrator.parse_limit import TOO_HEAVY, WEIGHT_MAX, weight
 
 PAGE_NODES = 50
-"""A Node takes up to 50 kB: it lists the images that it has."""
+"""The number of Nodes in one page. A Node takes up to 50 kB, because it lists its images."""
 
 NODES_MAX = 20_000
-"""Kubernetes supports 5,000."""
+"""The most Nodes that are read. Kubernetes supports 5,000."""
 
 NODE_BYTES = 1000
-"""The memory for a Node and its lines in the inventory, without its names."""
+"""The estimated memory for one Node and its lines in the inventory, not counting its names."""
 
 Members = Mapping[str, Sequence[str]]
 """The peer URLs of each member, by its ``member_key``."""
 
 
-def nodes_look(view: HostFacts, after: str = "") -> Script:
-    """Return the look for a page of Nodes: those behind the name ``after``."""
-    assert view.member.config is not None
-    folder = f"{view.api.etcd_prefix.rstrip('/')}/minions/".encode()
-    values = client_values(view.member.config) | {
-        "first": b64encode(folder + after.encode() + b"\0" * bool(after)).decode(),
-        "end": b64encode(folder[:-1] + b"0").decode(),  # the character behind the slash
+def nodes_look(facts: HostFacts, after: str = "") -> Script:
+    """Return the query for one page of Nodes, starting after the Node named ``after``."""
+    assert facts.member.config is not None
+    prefix = f"{facts.api.etcd_prefix.rstrip('/')}/minions/".encode()
+    values = client_values(facts.member.config) | {
+        "first": b64encode(prefix + after.encode() + b"\0" * bool(after)).decode(),
+        "end": b64encode(prefix[:-1] + b"0").decode(),  # "0" follows "/" in ASCII
         "limit": str(PAGE_NODES),
     }
     return Script(file="observe/nodes.sh", values=values, timeout_s=timeouts.KEYS_S)
 
 
 def read_nodes(output: Output, after: str = "") -> tuple[tuple[Node, ...], str]:
-    """Parse the page behind ``after``; the text is the name of its last Node if more follow, else empty. Nodes that
-    cannot be read are left out. Raises ``AnswerError``."""
+    """Parse the page of Nodes that starts after the name ``after``, skipping Nodes that cannot be decoded.
+
+    Return the Nodes and the cursor for the next page, which is empty on the last page. Raises ``AnswerError``.
+    """
     if output.failure:
         raise AnswerError(output.detail or str(output.failure))
-    found = read_range(output.stdout)
+    page = read_range(output.stdout)
     nodes = []
-    for pair in found.kvs:
-        if weight(pair.value) > WEIGHT_MAX // 2:  # base64 has hidden it so far
+    for pair in page.kvs:
+        if weight(pair.value) > WEIGHT_MAX // 2:  # the check of the whole response saw this value only as base64
             raise AnswerError(TOO_HEAVY)
         try:
             nodes.append(read_node(pair.value))
         except ObjectError:
             continue
-    last = found.kvs[-1].key.decode("utf-8", "replace").rpartition("/")[2] if found.kvs else ""
-    if last <= after and found.kvs:
-        raise AnswerError("it answers with the same page again")
-    return tuple(nodes), last if found.count > len(found.kvs) else ""
+    last = page.kvs[-1].key.decode("utf-8", "replace").rpartition("/")[2] if page.kvs else ""
+    if last <= after and page.kvs:
+        raise AnswerError("it returned the same page again")
+    return tuple(nodes), last if page.count > len(page.kvs) else ""
 
 
-def members_of(view: HostFacts) -> Members:
-    """The members that this master knows. If its own does not answer, those of its configuration: on a cluster that
-    has grown, some may be missing there."""
-    if view.member.live:
-        return view.member.live.members
-    assert view.member.config is not None
-    return {name: (url,) for name, url in view.member.config.initial_cluster.items()}
+def members_of(facts: HostFacts) -> Members:
+    """Return the members that this master knows of.
+
+    If its member does not respond, use its configuration, which may lack members that were added later.
+    """
+    if facts.member.live:
+        return facts.member.live.members
+    assert facts.member.config is not None
+    return {name: (url,) for name, url in facts.member.config.initial_cluster.items()}
 
 
 def never_started(members: Members) -> tuple[str, ...]:
-    """A sentence for each member that was added and has never run: it may have no host, so it is no master."""
+    """Return a note for each member that was added but never started.
+
+    Such a member may have no host, so it is not listed as a master.
+    """
     return tuple(
         f"the host of the member at {printable(key)}, which has never started: add it to the masters if it exists"
         for key, urls in members.items()
@@ -84,49 +91,62 @@ def never_started(members: Members) -> tuple[str, ...]:
 
 @dataclass(frozen=True, slots=True)
 class Hosts:
-    """The hosts of a cluster by role. Each has the name of its Node, if it has one."""
+    """The hosts of a cluster by role. A host that has a Node is named after the Node."""
 
     masters: tuple[DraftHost, ...]
     api_servers: tuple[DraftHost, ...] = ()
     workers: tuple[DraftHost, ...] = ()
 
 
-def hosts_of(view: HostFacts, address: str, members: Members, nodes: Iterable[Node]) -> Hosts:
-    """Find the role of each host. ``view`` is of the master that was asked, ``address`` where the laptop reaches it."""
+def hosts_of(facts: HostFacts, address: str, members: Members, nodes: Iterable[Node]) -> Hosts:
+    """Assign a role to each host of the cluster.
+
+    ``facts`` describes the master that was queried, and ``address`` is where the laptop reaches that master.
+    """
     nodes = tuple(nodes)
-    found = [_master(view, address, name, urls, nodes) for name, urls in members.items() if has_started(name, urls)]
-    masters = tuple(sorted(found, key=lambda host: host.name))
-    taken = {host.name for host in masters}
-    others = tuple(node for node in nodes if node.name not in taken)
-    workers = tuple(_host(node) for node in others if not node.is_control_plane)
-    apart = tuple(_host(node) for node in others if node.is_control_plane)
-    known = {host.address for host in (*masters, *workers, *apart)} | view.machine.own_addresses
-    return Hosts(masters, (*apart, *_without_node(view, known)), workers)
+    drafts = [
+        _draft_master(facts, address, name, urls, nodes) for name, urls in members.items() if has_started(name, urls)
+    ]
+    masters = tuple(sorted(drafts, key=lambda host: host.name))
+    master_names = {host.name for host in masters}
+    others = tuple(node for node in nodes if node.name not in master_names)
+    workers = tuple(_draft_from_node(node) for node in others if not node.is_control_plane)
+    api_hosts = tuple(_draft_from_node(node) for node in others if node.is_control_plane)
+    known_addresses = {host.address for host in (*masters, *workers, *api_hosts)} | facts.machine.own_addresses
+    return Hosts(masters, (*api_hosts, *_api_servers_without_node(facts, known_addresses)), workers)
 
 
-def _master(view: HostFacts, address: str, member: str, urls: Sequence[str], nodes: tuple[Node, ...]) -> DraftHost:
-    assert view.member.config is not None
-    names, aliases = [name_of(url) for url in urls], view.member.config.aliases
-    found = [each for name in names for each in (*view.machine.resolves.get(name, ()), aliases.get(name, name))]
-    if member == view.member.config.member:
-        node = _node_at({*found, *view.machine.own_addresses}, view.machine.hostname, nodes)
+def _draft_master(
+    facts: HostFacts, address: str, member: str, urls: Sequence[str], nodes: tuple[Node, ...]
+) -> DraftHost:
+    assert facts.member.config is not None
+    names, aliases = [name_of(url) for url in urls], facts.member.config.aliases
+    candidates = [
+        candidate for name in names for candidate in (*facts.machine.resolves.get(name, ()), aliases.get(name, name))
+    ]
+    if member == facts.member.config.member:
+        node = _find_node_name({*candidates, *facts.machine.own_addresses}, facts.machine.hostname, nodes)
         return DraftHost(node or member, address)
-    reached = next((each for each in found if is_address(each)), found[0] if found else member)
-    return DraftHost(_node_at(set(found), member, nodes) or member, reached)
+    best_address = next(
+        (candidate for candidate in candidates if is_address(candidate)), candidates[0] if candidates else member
+    )
+    return DraftHost(_find_node_name(set(candidates), member, nodes) or member, best_address)
 
 
-def _node_at(addresses: Collection[str], name: str, nodes: tuple[Node, ...]) -> str:
-    """The name of the Node at one of these addresses, else ``name`` if a Node has it, else empty."""
-    there = [node.name for node in nodes if node.address in addresses]
-    return there[0] if there else name if any(node.name == name for node in nodes) else ""
+def _find_node_name(addresses: Collection[str], name: str, nodes: tuple[Node, ...]) -> str:
+    """Return the name of the Node at one of these addresses, else ``name`` if such a Node exists, else ""."""
+    for node in nodes:
+        if node.address in addresses:
+            return node.name
+    return name if any(node.name == name for node in nodes) else ""
 
 
-def _without_node(view: HostFacts, known: Collection[str]) -> Iterator[DraftHost]:
-    """The API servers on hosts without a Node: each holds a lease in etcd."""
-    leases = view.member.live.api_servers if view.member.live else ()
-    for number, address in enumerate(sorted(set(leases) - set(known)), 1):
+def _api_servers_without_node(facts: HostFacts, known_addresses: Collection[str]) -> Iterator[DraftHost]:
+    """Yield the hosts of API servers that have no Node, which are known from their leases in etcd."""
+    leases = facts.member.live.api_servers if facts.member.live else ()
+    for number, address in enumerate(sorted(set(leases) - set(known_addresses)), 1):
         yield DraftHost(f"api-{number}", address)
 
 
-def _host(node: Node) -> DraftHost:
+def _draft_from_node(node: Node) -> DraftHost:
     return DraftHost(node.name, node.address or node.name)

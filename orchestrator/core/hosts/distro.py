@@ -1,4 +1,7 @@
-"""The interface of a distribution. Implementations are pure: intent -> commands, output -> facts."""
+"""The interface of a Kubernetes distribution.
+
+An implementation does no I/O. It builds the commands for a host, and parses their output into facts.
+"""
 
 from __future__ import annotations
 
@@ -13,14 +16,19 @@ from orchestrator.core.model.call import Exec, Script
 
 @dataclass(frozen=True, slots=True)
 class Controllers:
-    """A host's controller-manager and scheduler, by the names of their static pods' programs or of their units."""
+    """A host's controller-manager and scheduler.
+
+    Attributes:
+        pods: The binary names of those that run as static pods.
+        units: The unit names of those that run under systemd.
+    """
 
     pods: tuple[str, ...] = ()
     units: tuple[str, ...] = ()
 
 
 class Distro(Protocol):
-    """One way in which etcd, the API server and their supervisor are installed."""
+    """One way of installing etcd, the API server and the service that supervises them."""
 
     @property
     def aided(self) -> bool:
@@ -29,17 +37,17 @@ class Distro(Protocol):
 
     @property
     def default_units(self) -> Mapping[str, str]:
-        """Names of units by their key in an inventory, if they differ. What an inventory says wins."""
+        """The unit names that differ from the general defaults, by inventory key. The inventory overrides them."""
         ...
 
     @property
     def api_apart(self) -> bool:
-        """Whether API servers may have hosts of their own."""
+        """Whether API servers may run on hosts that have no etcd member."""
         ...
 
     @property
     def restart_ends_pods(self) -> bool:
-        """Whether a restart of a worker's services is meant to end its containers, as a restart of Docker does."""
+        """Whether restarting a worker's services is expected to stop its containers, as restarting Docker does."""
         ...
 
     @property
@@ -49,85 +57,96 @@ class Distro(Protocol):
 
     @property
     def new_master(self) -> str:
-        """How a machine without any configuration becomes a master: the end of a sentence for the operator, with
-        `{new}` for its name and `{other}` for that of a healthy master."""
+        """Instructions for turning a blank machine into a master, worded as the end of a sentence for the operator.
+
+        `{new}` stands for the new machine's name, and `{other}` for the name of a healthy master.
+        """
         ...
 
     def look_at_host(self, host: Host) -> Script:
-        """The first look: everything that needs no knowledge of this host."""
+        """Return the first query, which gathers all facts that need no prior knowledge of the host."""
         ...
 
     def read_host(self, host: Host, facts: dict[str, str], clock_offset_s: float) -> HostFacts:
-        """The first look's facts -> a view without the volume. The view's ``faults`` say what could not be read."""
+        """Parse the output of the first query. The result has no volume facts; ``faults`` lists read errors."""
         ...
 
-    def look_at_volume(self, host: Host, view: HostFacts) -> Script | None:
-        """The second look, at the data volume that the first one found; None if it found none."""
+    def look_at_volume(self, host: Host, facts: HostFacts) -> Script | None:
+        """Return the second query, which examines the data volume, or None if the first query found no volume."""
         ...
 
-    def read_volume(self, view: HostFacts, facts: dict[str, str]) -> HostFacts:
-        """The view, completed by the second look's facts."""
+    def read_volume(self, host_facts: HostFacts, facts: dict[str, str]) -> HostFacts:
+        """Return ``host_facts`` completed with the output of the second query."""
         ...
 
     def stop_units(self, host: Host) -> tuple[tuple[str, ...], ...]:
-        """The units that end before etcd does, in the order of stopping; those of one group together."""
+        """Return the units to stop before etcd, as groups in stop order. The units of a group are stopped together."""
         ...
 
     def down_units(self, host: Host) -> tuple[tuple[str, ...], ...]:
-        """The units that end with etcd or after it, in the order of stopping; those of one group together."""
+        """Return the units to stop with or after etcd, as groups in stop order."""
         ...
 
-    def withdraw_api(self, host: Host, view: HostFacts, run: str) -> Script | None:
-        """Static pods: moves the manifests of API server and controllers out of kubelet's sight; None without such.
-        ``run`` names the folder where they are meanwhile."""
+    def withdraw_api(self, host: Host, facts: HostFacts, run: str) -> Script | None:
+        """Return the script that stops the static pods of the API server and controllers, or None if none is needed.
+
+        The script moves their manifests out of kubelet's directory, into a directory that is named after ``run``.
+        """
         ...
 
-    def withdraw_etcd(self, host: Host, view: HostFacts, run: str) -> Script | None:
-        """Static pods: moves etcd's own manifest there; None without such."""
+    def withdraw_etcd(self, host: Host, facts: HostFacts, run: str) -> Script | None:
+        """Return the script that moves etcd's manifest out of kubelet's directory, or None if none is needed."""
         ...
 
     def ender(self, host: Host) -> str:
-        """The unit that ends the static pods' containers; empty if systemd ends everything."""
+        """Return the unit that stops the containers of static pods, or an empty string if systemd stops everything."""
         ...
 
-    def admit(self, host: Host, view: HostFacts, run: str) -> Script | None:
-        """Moves etcd's manifest alone back, before any unit is started; None if it was not moved."""
+    def admit(self, host: Host, facts: HostFacts, run: str) -> Script | None:
+        """Return the script that moves etcd's manifest back before any unit starts, or None if it was not moved."""
         ...
 
-    def files(self, host: Host, view: HostFacts) -> tuple[str, ...]:
-        """The files and folders with which a new machine becomes this host: configuration, certificates and keys. Some
-        may be missing."""
+    def files(self, host: Host, facts: HostFacts) -> tuple[str, ...]:
+        """Return the paths of the configuration, certificates and keys that are needed to rebuild this host.
+
+        Some of the files and directories may not exist.
+        """
         ...
 
     def specification(self, host: Host) -> Script | None:
-        """Prints the cluster's specification as a vendor's agent has it; None without one. It may have secrets."""
+        """Return the script that prints the cluster specification of a vendor's agent, or None without an agent.
+
+        The specification may contain secrets.
+        """
         ...
 
-    def take_snapshot(self, host: Host, view: HostFacts) -> Script:
-        """Takes a safety snapshot of the member on this host."""
+    def take_snapshot(self, host: Host, facts: HostFacts) -> Script:
+        """Return the script that takes a safety snapshot of the member on this host."""
         ...
 
-    def schedule(self, host: Host, view: HostFacts, snapshot: str, sha256: str) -> Script:
-        """Aided strategy: has the vendor's agent schedule the restore for the next start of etcd."""
+    def schedule(self, host: Host, facts: HostFacts, snapshot: str, sha256: str) -> Script:
+        """Return the script that makes the vendor's agent restore the snapshot at etcd's next start."""
         ...
 
-    def replace_member(self, view: HostFacts) -> tuple[str, Script]:
-        """Aided strategy: the title and the script of the step that has the vendor's agent discard one member and let
-        it join the others again. The script returns before that is done."""
+    def replace_member(self, facts: HostFacts) -> tuple[str, Script]:
+        """Return the title and script of the step in which the vendor's agent replaces a member (aided strategy).
+
+        The agent discards the member's data and rejoins it to the cluster. The script exits before that has finished.
+        """
         ...
 
-    def start(self, host: Host, view: HostFacts) -> Exec:
-        """Starts etcd, or the unit that starts everything else. Returns before it is up."""
+    def start(self, host: Host, facts: HostFacts) -> Exec:
+        """Return the command that starts etcd, or the unit that starts everything else, without waiting for it."""
         ...
 
-    def start_api(self, host: Host, view: HostFacts, run: str) -> Exec | Script | None:
-        """Starts the API server after etcd is proven; None if it starts with etcd."""
+    def start_api(self, host: Host, facts: HostFacts, run: str) -> Exec | Script | None:
+        """Return the command that starts the API server after etcd's data is proven, or None if it starts with etcd."""
         ...
 
-    def start_controllers(self, host: Host, view: HostFacts, run: str) -> Exec | Script | None:
-        """Starts controller-manager and scheduler after the API server; None if they start with etcd."""
+    def start_controllers(self, host: Host, facts: HostFacts, run: str) -> Exec | Script | None:
+        """Return the command that starts controller-manager and scheduler, or None if they start with etcd."""
         ...
 
-    def controllers(self, host: Host, view: HostFacts) -> Controllers:
+    def controllers(self, host: Host, facts: HostFacts) -> Controllers:
         """Return how the host runs controller-manager and scheduler."""
         ...

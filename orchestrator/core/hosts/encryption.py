@@ -1,4 +1,4 @@
-"""An API server's encryption configuration, without its keys.
+"""An API server's encryption configuration, with fingerprints in place of the keys.
 
 Source: k8s.io/apiserver, pkg/server/options/encryptionconfig/config.go.
 """
@@ -11,27 +11,31 @@ from itertools import zip_longest
 
 IDENTITY = "identity"
 """The provider that reads objects which are not encrypted."""
-_LINES_MAX = 2000
+_MAX_LINES = 2000
 
 
 @dataclass(frozen=True, slots=True)
 class EncryptionRule:
-    """One entry of the configuration. ``keys`` has a fingerprint by `PROVIDER NAME`; it is empty without a local
-    key."""
+    """One entry of the encryption configuration.
+
+    Attributes:
+        resources: The resource patterns that the entry applies to.
+        keys: The fingerprint of each key, by `PROVIDER NAME`. It is empty for a provider that has no local key.
+    """
 
     resources: tuple[str, ...]
     keys: Mapping[str, str]
 
 
 def parse_rules(text: str) -> tuple[EncryptionRule, ...] | None:
-    """Parse the output of `encryption_rules` on a host; None if it is incomplete, as with YAML aliases.
+    """Parse the fact `encryption_rules`. Return None if it is incomplete, which happens with YAML aliases.
 
-    Keys of a mapping can come in any order, so lists are paired by position: the first resources with the first
-    providers, and a provider's first name with its first secret.
+    The keys of a YAML mapping can come in any order, so lists are paired by position: the first resources with the
+    first providers, and a provider's first name with its first secret.
     """
     resources: list[list[str]] = []
     providers: list[list[tuple[str, list[str], list[str]]]] = []
-    for kind, _, value in (line.partition(" ") for line in text.splitlines()[:_LINES_MAX]):
+    for kind, _, value in (line.partition(" ") for line in text.splitlines()[:_MAX_LINES]):
         if kind == "resources":
             resources.append([])
         elif kind == "providers":
@@ -46,10 +50,12 @@ def parse_rules(text: str) -> tuple[EncryptionRule, ...] | None:
     resources = [names for names in resources if names]  # the outer list is called `resources`, too
     if not resources or len(resources) != len(providers) or not all(providers):
         return None
-    return tuple(EncryptionRule(tuple(names), _keys(entry)) for names, entry in zip(resources, providers, strict=True))
+    return tuple(
+        EncryptionRule(tuple(names), _fingerprints(entry)) for names, entry in zip(resources, providers, strict=True)
+    )
 
 
-def _keys(providers: Iterable[tuple[str, list[str], list[str]]]) -> dict[str, str]:
+def _fingerprints(providers: Iterable[tuple[str, list[str], list[str]]]) -> dict[str, str]:
     return {
         f"{provider} {name}".strip(): secret
         for provider, names, secrets in providers
@@ -58,7 +64,7 @@ def _keys(providers: Iterable[tuple[str, list[str], list[str]]]) -> dict[str, st
 
 
 def keys_for(rules: Iterable[EncryptionRule], group: str, resource: str) -> set[str]:
-    """Return the keys with which the API server reads a resource. The most specific pattern counts."""
+    """Return the keys with which the API server can read a resource. The most specific pattern wins."""
     rules = tuple(rules)
     for pattern in (f"{resource}.{group}".rstrip("."), f"*.{group}", "*.*"):
         if matching := [rule for rule in rules if pattern in rule.resources]:

@@ -1,4 +1,4 @@
-"""The configuration of one member of etcd, the same in shape for every distribution."""
+"""The configuration of one etcd member, in a form that is the same for every distribution."""
 
 from __future__ import annotations
 
@@ -7,13 +7,13 @@ from dataclasses import dataclass, field
 from orchestrator.core.text import to_int
 
 QUOTA_BYTES = 2 << 30
-"""etcd's quota for its database, if its configuration has none (etcd 3.4 to 3.7, server/storage/quota.go)."""
+"""etcd's default database quota (etcd 3.4 to 3.7, server/storage/quota.go)."""
 NO_QUOTA_BYTES = 1 << 62
 
 
 @dataclass(frozen=True, slots=True)
 class Tls:
-    """Paths on the master. The keys never leave it."""
+    """The paths of a CA, a certificate and its key on a master. The key never leaves the master."""
 
     ca: str
     cert: str
@@ -22,20 +22,29 @@ class Tls:
 
 @dataclass(frozen=True, slots=True)
 class EtcdConfig:
-    """One member's configuration, from the manifest or unit that starts it.
+    """One member's configuration, from the manifest or unit that starts it. All paths are paths on the host.
 
-    ``member_path`` is the folder ``member`` on the host; ``address`` is where the member listens there for its peers,
-    ``client_address`` for questions of clients; ``http_url`` is the URL that answers HTTP, empty if it is the client's;
-    ``aliases`` are addresses by the names that its pod resolves alone, without the host's hosts file; ``owner`` is the
-    user that it runs as, `UID:GID`; ``lists_all`` says that its initial cluster must name every member, not only some;
-    ``program`` is etcd's program on the host, empty if it is in an image; ``join_flags`` are flags that a process of
-    etcd outside its service must share; ``seeks_member`` says that the configuration does not tell ``member_path``, so
-    that the look at the volume must find it. With more data than ``quota_bytes`` the member is read-only.
-    ``checks_peers`` says that it compares its data with the others' before it answers any of them.
-
-    ``peer_url`` is the first of its peer URLs in etcd's own order, and ``initial_cluster`` has all URLs of a member in
-    one text, joined by commas. The two ``Tls`` are what it presents as a client; ``server_files`` are the certificates
-    and keys of its servers, if those are different.
+    Attributes:
+        member: The member's name.
+        peer_url: The first of its peer URLs, in etcd's own sort order.
+        initial_cluster: The peer URLs of each member, joined by commas, by member name.
+        token: The initial cluster token.
+        data: The data volume.
+        member_path: etcd's `member` directory.
+        peer_tls: The files to present when connecting to the peer port.
+        client_tls: The files to present when connecting to the client port.
+        address: The address on which the member listens for peers.
+        client_address: The address on which the member listens for clients.
+        http_url: The URL that serves HTTP; empty if ``client_url`` does.
+        aliases: The pod's `hostAliases`, which resolve names to addresses without the host's hosts file.
+        owner: The user that etcd runs as, as `UID:GID`.
+        lists_all: Whether ``initial_cluster`` must name every member, not only some.
+        program: The etcd binary on the host; empty if it is in an image.
+        join_flags: The flags that an etcd process also needs if it is started outside the member's unit or pod.
+        seeks_member: Whether the volume query must search for ``member_path``, because the configuration omits it.
+        quota_bytes: The database size above which the member becomes read-only.
+        checks_peers: Whether the member compares its data with its peers' at startup, before it responds to them.
+        server_files: The member's server certificates and keys, if they differ from its client certificates.
     """
 
     member: str
@@ -72,17 +81,19 @@ class EtcdConfig:
 
     @property
     def gateway_url(self) -> str:
-        """Where it answers clients' questions in HTTP."""
+        """The URL on which the member serves HTTP requests of clients."""
         return self.http_url or self.client_url
 
     @property
     def election_ms(self) -> int:
-        """Its election timeout."""
-        found = [flag.partition("=")[2] for flag in self.join_flags if flag.startswith("--election-timeout=")]
-        return to_int(found[0], 1000) if found else 1000
+        """The election timeout in milliseconds."""
+        values = [flag.partition("=")[2] for flag in self.join_flags if flag.startswith("--election-timeout=")]
+        return to_int(values[0], 1000) if values else 1000
 
     @property
     def membership(self) -> dict[str, str]:
-        """What its initial cluster says about today's members: itself alone, if it lists those of the time when it
-        joined."""
+        """The current members as far as this configuration shows them.
+
+        If ``initial_cluster`` is only the list from the time when the member joined, this is the member alone.
+        """
         return self.initial_cluster if self.lists_all else {self.member: self.peer_urls}

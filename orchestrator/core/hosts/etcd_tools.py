@@ -1,4 +1,4 @@
-"""etcd's own restore tool on a host: where it was found, and which of several is used. Pure."""
+"""The restore tools (etcdutl or etcdctl) that are available on a host, and the choice among them."""
 
 from __future__ import annotations
 
@@ -11,20 +11,25 @@ from enum import StrEnum
 from orchestrator.etcd.versions import minor, parts, restores_for
 
 _WITHOUT_ETCDUTL = re.compile(r":v?3\.6\.[0-4]-[0-9]+(@|$)")
-"""Kubernetes' own images of etcd 3.6 up to this one have only etcdctl, which no longer restores."""
+"""Matches Kubernetes' etcd images 3.6.0 to 3.6.4. They contain only etcdctl, which cannot restore in 3.6."""
 
 
 class ToolPlace(StrEnum):
-    """The place of a tool, in the order of preference."""
+    """Where a restore tool was found, in order of preference."""
 
     HOST = "host"
-    RUNNING = "running"  # in the container of the etcd that runs, seen through its process
+    RUNNING = "running"  # in the running etcd's container, reached through its process
     IMAGE = "image"  # in the image of etcd's pod; its version is unknown until it is copied out
 
 
 @dataclass(frozen=True, slots=True)
 class Tool:
-    """``path`` is on the host, inside the container, or names the image. ``version`` is empty for an image's."""
+    """One restore tool.
+
+    Attributes:
+        path: The path on the host or inside the container, or the name of the image.
+        version: The tool's version; empty for a tool in an image.
+    """
 
     place: ToolPlace
     path: str
@@ -32,37 +37,38 @@ class Tool:
 
     @property
     def words(self) -> str:
-        where = {
+        """A description of the tool for messages."""
+        descriptions = {
             ToolPlace.HOST: self.path,
             ToolPlace.RUNNING: f"{self.path} from etcd's container",
             ToolPlace.IMAGE: f"the restore tool of the image {self.path}",
         }
-        return where[self.place] + (f" ({self.version})" if self.version else "")
+        return descriptions[self.place] + (f" ({self.version})" if self.version else "")
 
 
 def parse_tools(text: str) -> tuple[Tool, ...]:
-    """Lines `PLACE VERSION PATH` of ``templates/host/lib/restore_tools.sh``; an image's version is `-`."""
-    found = []
+    """Parse the `PLACE VERSION PATH` lines of ``templates/host/lib/restore_tools.sh``. An image has the version `-`."""
+    tools = []
     for line in text.splitlines():
-        place, _, rest = line.partition(" ")
+        location, _, rest = line.partition(" ")
         version, _, path = rest.partition(" ")
-        if place in tuple(ToolPlace) and path:
-            found.append(Tool(ToolPlace(place), path, "" if version == "-" else version))
-    return tuple(found)
+        if location in tuple(ToolPlace) and path:
+            tools.append(Tool(ToolPlace(location), path, "" if version == "-" else version))
+    return tuple(tools)
 
 
 def best_tool(tools: Iterable[Tool], etcd_version: str) -> Tool | None:
-    """The first tool that can restore for this etcd; tools of etcd's own minor version come before others."""
-    able = [tool for tool in tools if can_restore(tool, etcd_version)]
-    same = [tool for tool in able if tool.version and minor(tool.version) == minor(etcd_version)]
-    return next(iter(same or able), None)
+    """Return the first tool that can restore for this etcd, preferring tools of the same minor version."""
+    compatible = [tool for tool in tools if can_restore(tool, etcd_version)]
+    same_minor = [tool for tool in compatible if tool.version and minor(tool.version) == minor(etcd_version)]
+    return next(iter(same_minor or compatible), None)
 
 
 def can_restore(tool: Tool, etcd_version: str) -> bool:
-    """Whether it has `snapshot restore`, and this etcd serves the result.
+    """Return whether the tool has `snapshot restore`, and this etcd version can use the result.
 
-    etcdctl has it until 3.5 (etcd, CHANGELOG-3.6), etcdutl from 3.5 on. If one of the two versions is unknown, the
-    tool counts as able.
+    etcdctl has the command up to 3.5 (etcd, CHANGELOG-3.6), and etcdutl from 3.5 on. If either version is unknown, the
+    tool is assumed to work.
     """
     version, server = minor(tool.version), minor(etcd_version)
     if tool.place is ToolPlace.IMAGE and _WITHOUT_ETCDUTL.search(tool.path):
@@ -73,10 +79,10 @@ def can_restore(tool: Tool, etcd_version: str) -> bool:
 
 
 def can_bump(tool: Tool, etcd_version: str) -> bool:
-    """Whether its `snapshot restore` has `--bump-revision` and `--mark-compacted`.
+    """Return whether the tool's `snapshot restore` has `--bump-revision` and `--mark-compacted`.
 
-    etcdctl has them from 3.4.27 and 3.5.10 on, etcdutl from 3.5.10 and 3.6.0-rc.0 on, but not in 3.6.0-alpha.0 (etcd,
-    CHANGELOG-3.4, -3.5 and -3.6). A tool in etcd's image has etcd's version.
+    etcdctl has these options from 3.4.27 and 3.5.10 on. etcdutl has them from 3.5.10 and 3.6.0-rc.0 on, but not in
+    3.6.0-alpha.0 (etcd, CHANGELOG-3.4, -3.5 and -3.6). A tool in etcd's image has the same version as etcd.
     """
     text = tool.version or (etcd_version if tool.place is ToolPlace.IMAGE else "")
     version = parts(text)

@@ -1,6 +1,6 @@
-"""One host as the planner sees it: machine, data volume, member, API server, run markers.
+"""Everything that the planner knows about one host: its machine, data volume, member, API server and run markers.
 
-The shape is the same for every distribution. ``distros/`` reads it from what the host said.
+The model is the same for every distribution. The ``distros`` package fills it from the output of the host's queries.
 """
 
 from __future__ import annotations
@@ -18,16 +18,20 @@ from orchestrator.core.timeouts import BEAT_S
 from orchestrator.etcd import versions
 
 SILENT_S = 4 * BEAT_S
-"""After four missed heartbeats a holder counts as silent. That is not dead: settle and fence keep it harmless."""
+"""A claim's heartbeat is stale after four missed beats. Its holder may still be alive, so a new attempt first settles
+the holder's steps and fences it off."""
 
 
 @dataclass(frozen=True, slots=True)
 class ApiServerFacts:
-    """The API server of a host: its port, and the settings that all masters must share. Paths are the host's own.
+    """A host's API server, including the settings that all masters must share. All paths are paths on the host.
 
-    ``is_there`` is false on a host without one: there is nothing to stop and to start. ``etcd_overrides`` are the
-    resources that it keeps in another etcd, as `GROUP/RESOURCE#URL;URL`. ``address`` is the only one at which it
-    listens; empty if it listens at all of them. ``api_flags`` decide which APIs it serves.
+    Attributes:
+        is_installed: False if the host has no API server, so that there is nothing to stop or start.
+        address: The only address on which it listens; empty if it listens on all addresses.
+        encryption: The path of its encryption configuration.
+        etcd_overrides: The resources that it stores in another etcd, as `GROUP/RESOURCE#URL;URL`.
+        api_flags: The flags that determine which APIs it serves.
     """
 
     port: int = 6443
@@ -44,8 +48,8 @@ class ApiServerFacts:
     @property
     def shared_files(self) -> tuple[str, ...]:
         """Paths of the files that must be equal on all masters."""
-        found = (self.client_ca, *self.service_account_keys, self.encryption)
-        return tuple(path for path in found if path)
+        paths = (self.client_ca, *self.service_account_keys, self.encryption)
+        return tuple(path for path in paths if path)
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,12 +63,20 @@ class Disk:
 
 @dataclass(frozen=True, slots=True)
 class LiveMember:
-    """The answers of a live member: its cluster, its revision, and whether a quorum answers through it.
+    """The state that a running etcd member reports.
 
-    ``api_servers`` are the addresses of API servers with a lease in it, ``clients`` those of open connections,
-    ``learners`` the members without a vote, ``ids`` their ids: all by ``member_key``. With authentication it
-    ``wants_user``. ``revision`` is 0 if it has not told it in time. ``alarms`` are etcd's active ones, such as
-    NOSPACE; None if they could not be read. ``used_bytes`` is the part of its database that is not free pages.
+    Attributes:
+        members: The peer URLs of each member of its cluster, by ``member_key``.
+        revision: Its current revision; 0 if it did not report one in time.
+        has_quorum: Whether it is in contact with a quorum.
+        answers_clients: Whether it responds on its client port.
+        api_servers: The addresses of the API servers that have a lease in etcd.
+        clients: The remote addresses of its open client connections.
+        learners: The ``member_key`` of each member that has no vote.
+        requires_user: Whether etcd's authentication is enabled, so that requests need a user.
+        ids: The id of each member, by ``member_key``.
+        alarms: The active alarms, such as NOSPACE; None if they could not be read.
+        used_bytes: The size of its database without the free pages.
     """
 
     version: str
@@ -84,18 +96,23 @@ class LiveMember:
 
 
 def member_key(name: str, peer_urls: Sequence[str]) -> str:
-    """What tells a member from the others: its name, or its peer URL while it has never started and so has none."""
+    """Return the key that identifies a member: its name, or its first peer URL if it never started and has no name."""
     return name or "".join(peer_urls[:1])
 
 
 def has_started(key: str, peer_urls: Sequence[str]) -> bool:
-    """Whether the member with that ``member_key`` has ever run."""
+    """Return whether the member with this ``member_key`` has ever run."""
     return key not in ("", *peer_urls)
 
 
 @dataclass(frozen=True, slots=True)
 class Claim:
-    """The claim on a host: the run, its laptop, and the seconds for which its holder is silent (None: it ended)."""
+    """A run's claim on a host, which keeps other runs away.
+
+    Attributes:
+        laptop: The machine from which the run is controlled.
+        silent_s: The seconds since the holder's last heartbeat; None if the holder has exited.
+    """
 
     run: str
     attempt: str
@@ -105,21 +122,31 @@ class Claim:
 
     @property
     def is_held(self) -> bool:
-        """Whether the holder may still be running: its heartbeat comes every 15 s."""
+        """Whether the holder may still be running, judged by its heartbeat, which is due every 15 s."""
         return self.silent_s is not None and self.silent_s < SILENT_S
 
 
 @dataclass(frozen=True, slots=True)
 class MachineFacts:
-    """The machine itself: clock, programs, units, addresses, names.
+    """Facts about the machine itself: its clock, tools, units, addresses and name resolution.
 
-    ``routed_addresses`` are its own in the network of its default route. ``clock_offset_s``: how far its clock is
-    ahead, at least. ``units`` have their state. ``listens`` are TCP ports in use. ``resolves`` is addresses by the name
-    of a peer. ``state_disk`` is the filesystem of the state folder; it may forbid programs (``noexec``), and others may
-    change parts of its path (``open_to_state``). ``runtimes`` are the units of container runtimes, with their state;
-    ``hung_runtimes`` run and do not answer. ``kubelet_health`` is `ok`, or empty if not asked. kubelet
-    deletes unused images if more than ``image_gc_percent`` of ``image_disk`` is used. An unread clock has the offset
-    NaN.
+    Attributes:
+        clock_offset_s: A lower bound on how far its clock is ahead of the laptop's; NaN if the clock was unreadable.
+        kills_user_processes: Whether logind kills a user's processes at logout.
+        live_restore: Whether Docker leaves containers running when it stops.
+        units: The state of each relevant systemd unit.
+        routed_addresses: Its own addresses in the network of its default route.
+        listens: The TCP ports that are in use.
+        resolves: The addresses to which each peer's name resolves on this host.
+        state_disk: The filesystem of the state directory.
+        noexec: Whether that filesystem is mounted noexec.
+        unsafe_state_paths: The components of the state directory's path that users other than root can change.
+        sudo_logs: Whether sudo logs its input.
+        versions: The major and minor versions of systemd, coreutils and util-linux.
+        runtimes: The state of each container runtime's unit.
+        hung_runtimes: The runtimes that are running but do not respond.
+        kubelet_health: `ok` if kubelet is healthy; empty if it was not queried.
+        image_gc_percent: The usage of ``image_disk`` above which kubelet deletes unused images.
     """
 
     hostname: str = ""
@@ -150,12 +177,19 @@ class MachineFacts:
 
 @dataclass(frozen=True, slots=True)
 class VolumeFacts:
-    """The data volume of a member, and what is on it. Empty until the second look has read it.
+    """A member's data volume and its contents. All fields have their defaults until the volume query has run.
 
-    ``owner`` is of the live member folder, `UID:GID MODE LABEL`: mode in octal, the SELinux label or `?`.
-    ``data_bytes`` is of the whole data volume, ``database_bytes`` of the member's database alone, 0 without one, and
-    ``data_written_s`` when that was last written, in seconds since 1970. ``keeps_beside``: its parent is on that disk.
-    ``is_unused``: the member answers, but does not have this database open.
+    Attributes:
+        data_bytes: The size of everything on the data volume.
+        database_bytes: The size of the member's database; 0 if there is none.
+        data_written_s: When the database was last written, in seconds since 1970.
+        keeps_beside: Whether old data can be kept next to the data volume, because its parent is on the same disk.
+        is_unused: Whether the member responds but does not have this database open.
+        owner: `UID:GID MODE LABEL` of the member directory, with an octal mode and the SELinux label or `?`.
+        members_on_disk: The paths of the member directories that were found.
+        data_entries: The names of the entries in the data volume.
+        member_links: Symbolic links among the member's files.
+        mounts_within: Mount points among the member's files.
     """
 
     data_disk: Disk | None = None
@@ -175,12 +209,16 @@ class VolumeFacts:
 
 @dataclass(frozen=True, slots=True)
 class MemberFacts:
-    """The etcd member of a master: its configuration, what it trusts, the tools to restore it, and its answers, if any.
+    """A master's etcd member: its configuration, certificates, restore tools and, if it responds, its live state.
 
-    ``config`` is None if it could not be read; the view's ``faults`` say why. ``other_data`` is the data path that a
-    second source names, if there is an ``other_source``. ``installed`` is the version of etcd's program on the host.
-    ``is_newborn`` says that it has begun a new, empty cluster: its answers are left out. ``refusal`` says at which
-    URL it is there but TLS fails, and why. ``etcdctl`` is a path at which that binary runs on the host.
+    Attributes:
+        config: None if the configuration could not be read; ``HostFacts.faults`` then gives the reason.
+        other_data: The data path according to a second source, which serves as a cross-check.
+        other_source: The name of that second source; empty if there is none.
+        installed: The version of the etcd binary on the host.
+        started_new_cluster: Whether the member has started a new, empty cluster. ``live`` is then None.
+        refusal: The URL at which the member listens but TLS fails, followed by the error.
+        etcdctl: The path of an etcdctl that runs on the host.
     """
 
     config: EtcdConfig | None = None
@@ -198,35 +236,42 @@ class MemberFacts:
 
     @property
     def has_quorum(self) -> bool:
-        """Whether it answers as a voter, and a quorum answers through it."""
+        """Whether the member is a voter and is in contact with a quorum."""
         return self.live is not None and self.live.has_quorum and not self.is_learner
 
     @property
     def is_learner(self) -> bool:
-        """Whether it only copies the others' data. It answers like a voter if the others have a quorum."""
+        """Whether the member is a learner, which has no vote but responds like a voter while there is a quorum."""
         return self.live is not None and self.config is not None and self.config.member in self.live.learners
 
     @property
     def revision(self) -> int:
-        """The revision that it is at; 0 if it does not answer."""
+        """The member's current revision, or 0 if it does not respond."""
         return self.live.revision if self.live else 0
 
     @property
     def version(self) -> str:
-        """The version that the member reports, or else that of its program or image; empty if none is known."""
+        """The version that the member reports, or else that of its binary or image; empty if none is known."""
         if self.live:
             return self.live.version
         return self.installed or versions.of_image(self.config.image if self.config else "")
 
     @property
     def cluster_id(self) -> str:
-        """The cluster that it belongs to; empty if it does not answer."""
+        """The id of the member's cluster; empty if the member does not respond."""
         return self.live.cluster_id if self.live else ""
 
 
 @dataclass(frozen=True, slots=True)
 class RunMarkers:
-    """The markers of runs on a host: claim, hold, newest revision that a plan bumps to, newest attempt by run."""
+    """The markers that runs have left on a host.
+
+    Attributes:
+        claim: The claim of the open run, if any.
+        hold: The id of the run that keeps this host's services stopped, if any.
+        bumped_to: The highest revision that any plan bumps to.
+        attempts: The newest attempt of each run, by run id.
+    """
 
     claim: Claim | None = None
     hold: str = ""
@@ -236,12 +281,16 @@ class RunMarkers:
 
 @dataclass(frozen=True, slots=True)
 class HostFacts:
-    """One host as observed; a worker has only the machine, its kubelet and the markers.
+    """Everything that was observed on one host. A worker has only ``machine``, ``kubelet`` and ``markers``.
 
-    ``pods`` are what its kubelet runs from files, ``named`` the files that its units name. ``faults`` say why a
-    configuration could not be read or used; ``unfit`` says what else a restore needs and does not find.
-    ``restart_ends_pods``: on this worker, the policy `services` also ends containers that have old watches.
-    ``renewal`` is the command that renews its control plane's certificates, if the distribution has one.
+    Attributes:
+        pods: The static pods of its kubelet.
+        referenced_files: The files that the units and configuration of its control plane refer to.
+        faults: Findings that explain why a configuration could not be read or used.
+        unmet_prerequisites: Findings about other prerequisites of a restore that the host does not meet.
+        restart_ends_pods: Whether the restart policy `services` also stops this worker's containers, and with them
+            their stale watches.
+        renewal: The command that renews the control plane's certificates, if the distribution has one.
     """
 
     host: str
@@ -260,12 +309,15 @@ class HostFacts:
     renewal: tuple[str, ...] = ()
 
 
-def owner_of(view: HostFacts, all_masters: Iterable[HostFacts]) -> str:
-    """The owner that restored data must have, `UID:GID MODE LABEL`: that of the old data; if it is gone, that on the
-    other masters; if no master has data, the user that etcd runs as. Empty if the other masters differ."""
-    if view.volume.owner:
-        return view.volume.owner
+def owner_of(facts: HostFacts, all_masters: Iterable[HostFacts]) -> str:
+    """Return the `UID:GID MODE LABEL` that the restored data must have on this master.
+
+    This is the owner of the old data. If the old data is gone, it is the owner on the other masters, or an empty string
+    if they disagree. If no master has data, it is the user that etcd runs as.
+    """
+    if facts.volume.owner:
+        return facts.volume.owner
     owners = {other.volume.owner for other in all_masters if other.volume.owner}
-    if not owners and view.member.config:
-        return f"{view.member.config.owner} 700 ?"
+    if not owners and facts.member.config:
+        return f"{facts.member.config.owner} 700 ?"
     return owners.pop() if len(owners) == 1 else ""

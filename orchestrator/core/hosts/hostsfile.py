@@ -1,6 +1,7 @@
-"""The lines of the hosts file that a master needs while cluster DNS is down. Pure.
+"""The hosts file entries that a master needs to reach its peers while cluster DNS is down.
 
-Vendor's page, "Manually restoring a snapshot": the peers' names are not part of cluster DNS.
+Source: the vendor's page "Backup and restore of etcd database", "Manually restoring a snapshot": the peers' names are
+not part of cluster DNS.
 """
 
 from __future__ import annotations
@@ -12,38 +13,45 @@ from orchestrator.core.hosts.network import is_loopback, name_of, needs_resolvin
 from orchestrator.core.inventory.inventory import Host
 
 
-def peer_names(masters: Mapping[str, Host], views: Mapping[str, HostFacts]) -> dict[str, str]:
-    """Every peer's name and the address that it must resolve to. Peer URLs with an address need no name."""
+def peer_names(masters: Mapping[str, Host], facts_by_host: Mapping[str, HostFacts]) -> dict[str, str]:
+    """Return the address to which each peer's name must resolve. Peer URLs with an IP address are skipped."""
     names: dict[str, str] = {}
     for name, host in masters.items():
-        etcd = views[name].member.config
+        etcd = facts_by_host[name].member.config
         if etcd and needs_resolving(peer := name_of(etcd.peer_url)):
-            is_translated = host.address in views[name].machine.resolves.get(peer, ())  # it may be a gateway's
-            names[peer] = host.address if is_translated else peer_address(host, views[name])
+            is_translated = host.address in facts_by_host[name].machine.resolves.get(peer, ())  # may be a NAT gateway
+            names[peer] = host.address if is_translated else peer_address(host, facts_by_host[name])
     return names
 
 
-def needed_names(view: HostFacts, names: Mapping[str, str]) -> dict[str, str]:
-    """The names that must resolve to their address on this master: all but its own, if that is a loopback address
-    there, as Debian writes it."""
-    own = name_of(view.member.config.peer_url) if view.member.config else ""
-    is_itself = any(is_loopback(address) for address in view.machine.resolves.get(own, ()))
-    return {name: address for name, address in names.items() if not (name == own and is_itself)}
+def needed_names(facts: HostFacts, names: Mapping[str, str]) -> dict[str, str]:
+    """Return the names that must resolve on this master, with their addresses.
+
+    The master's own name is left out if it resolves to a loopback address there, which is the default on Debian.
+    """
+    own = name_of(facts.member.config.peer_url) if facts.member.config else ""
+    own_is_loopback = any(is_loopback(address) for address in facts.machine.resolves.get(own, ()))
+    return {name: address for name, address in names.items() if not (name == own and own_is_loopback)}
 
 
-def missing_names(view: HostFacts, names: Mapping[str, str]) -> dict[str, str]:
-    """The needed names that do not resolve to their address on this master."""
-    found = view.machine.resolves
-    return {name: address for name, address in needed_names(view, names).items() if address not in found.get(name, ())}
+def missing_names(facts: HostFacts, names: Mapping[str, str]) -> dict[str, str]:
+    """Return the needed names that do not resolve to the right address on this master."""
+    resolved = facts.machine.resolves
+    return {
+        name: address for name, address in needed_names(facts, names).items() if address not in resolved.get(name, ())
+    }
 
 
 def block_for(missing: Mapping[str, str]) -> str:
-    """The lines to put between our two markers in the hosts file."""
+    """Return the lines to insert between this program's two marker lines in the hosts file."""
     return "\n".join(f"{address}\t{name}" for name, address in sorted(missing.items()))
 
 
-def removable(view: HostFacts, missing: Mapping[str, str]) -> bool:
-    """Whether the member reaches its peers without the block: its pod resolves the names itself, or it had a quorum."""
-    if view.member.config and set(missing) <= view.member.config.aliases.keys():
+def removable(facts: HostFacts, missing: Mapping[str, str]) -> bool:
+    """Return whether the added hosts file entries can be removed after the restore.
+
+    They can if the member's pod resolves the names itself, or if the member had a quorum without them.
+    """
+    if facts.member.config and set(missing) <= facts.member.config.aliases.keys():
         return True
-    return view.member.has_quorum
+    return facts.member.has_quorum

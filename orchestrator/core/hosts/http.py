@@ -1,4 +1,4 @@
-"""HTTP answers as `curl --include` and `openssl s_client` print them."""
+"""Parser for HTTP responses as `curl --include` and `openssl s_client` print them."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 
 @dataclass(frozen=True, slots=True)
 class HttpAnswer:
-    """Status 0 means that there was no answer. Header names are lower case."""
+    """An HTTP response. Status 0 means that there was no response. Header names are in lower case."""
 
     status: int = 0
     headers: dict[str, str] = field(default_factory=dict)
@@ -16,7 +16,7 @@ class HttpAnswer:
 
 
 def parse_http(text: str) -> HttpAnswer:
-    """Status line, headers, an empty line, the body."""
+    """Parse a status line, headers and a body. Text that is not an HTTP response gives status 0."""
     head, _, body = text.replace("\r\n", "\n").partition("\n\n")
     lines = head.splitlines()
     match = re.match(r"HTTP/\S+ (\d{3})", lines[0]) if lines else None

@@ -43,7 +43,7 @@ class Kubelet:
 
     @property
     def runtime(self) -> str:
-        """The runtime that runs the pods, by the strongest evidence that names exactly one; empty without any."""
+        """The runtime that runs the pods, from the strongest evidence that names exactly one; empty if unknown."""
         if len(self.running_on) == 1:
             return self.running_on[0]
         if self.configured_for or self.running_on:

@@ -1,4 +1,4 @@
-"""What the control plane of a host needs when it starts again: files, valid certificates, images. Pure."""
+"""The files, certificates and images that a host's control plane needs in order to start again."""
 
 from __future__ import annotations
 
@@ -12,12 +12,15 @@ from orchestrator.core.hosts.trust import StartNeeds, parse_certificates
 KUBELET = "/etc/kubernetes/kubelet.conf"
 """kubelet's own kubeconfig (Kubernetes documentation, "PKI certificates and requirements")."""
 
-_CERTIFICATES = ("cert-file", "certfile", "ca-file", "cafile", "client-certificate")
-"""Ends of flags that name a certificate, for example `tls-cert-file` (Kubernetes, command line references)."""
+_CERTIFICATE_FLAG_SUFFIXES = ("cert-file", "certfile", "ca-file", "cafile", "client-certificate")
+"""Suffixes of the flags that name a certificate, such as `tls-cert-file` (Kubernetes, command line references)."""
 
 
 def needs_of(pods: Iterable[StaticPod]) -> str:
-    """The lines of NEEDS for `templates/host/lib/needs.sh`. etcd's certificates have checks of their own."""
+    """Return the list of requirements that `templates/host/lib/needs.sh` checks, one per line.
+
+    etcd's certificates are left out, because they have their own checks.
+    """
     lines = [f"kubeconfig {KUBELET}"]
     for pod in pods:
         if pod.part is None:
@@ -25,59 +28,61 @@ def needs_of(pods: Iterable[StaticPod]) -> str:
         lines += [f"file {path}" for path in pod.files]
         lines += [f"image {image} {full_name(image)}" for image in pod.images]
         if pod.part is not Part.ETCD:
-            lines += _certificates(pod)
+            lines += _certificate_lines(pod)
     return "\n".join(dict.fromkeys(lines))
 
 
-def _certificates(pod: StaticPod) -> Iterator[str]:
+def _certificate_lines(pod: StaticPod) -> Iterator[str]:
     for name, path in pod.flags:
-        if path.startswith("/") and name.endswith(_CERTIFICATES):
+        if path.startswith("/") and name.endswith(_CERTIFICATE_FLAG_SUFFIXES):
             yield f"certificate {path}"
         elif path.startswith("/") and name.endswith("kubeconfig"):
             yield f"kubeconfig {path}"
 
 
 def full_name(image: str) -> str:
-    """The name under which containerd has an image: `etcd:3.5` -> `docker.io/library/etcd:3.5`."""
-    name, at, digest = image.partition("@")
+    """Return the fully qualified name that containerd uses for an image: `etcd:3.5` is `docker.io/library/etcd:3.5`."""
+    name, has_digest, digest = image.partition("@")
     first, slash, _ = name.partition("/")
     if not slash:
         name = f"docker.io/library/{name}"
     elif "." not in first and ":" not in first and first != "localhost":
         name = f"docker.io/{name}"
-    if at:  # then the tag does not count
-        folder, file = posixpath.split(name)
-        return f"{folder}/{file.partition(':')[0]}@{digest}"
+    if has_digest:  # a digest makes the tag irrelevant
+        repository, image_and_tag = posixpath.split(name)
+        return f"{repository}/{image_and_tag.partition(':')[0]}@{digest}"
     return name if ":" in posixpath.basename(name) else f"{name}:latest"
 
 
 def program_values(etcd: EtcdConfig, program: str, *, is_brought: bool) -> dict[str, str]:
-    """Return the values of `stage/etcd.sh`, which puts the member's etcd binary at that path."""
+    """Return the values for `stage/etcd.sh`, which places the member's etcd binary at the path ``binary_path``."""
     names = {"image": etcd.image, "full_image": full_name(etcd.image)}
     return {**names, "member": etcd.member_path, "program": program, "brought": "yes" if is_brought else ""}
 
 
 def users_of(path: str, pods: Iterable[StaticPod]) -> str:
-    """The parts of the control plane that name this file or image."""
-    named = [pod for pod in pods if path in (*pod.files, *pod.images, *(value for _, value in pod.flags))]
-    return " and ".join(dict.fromkeys(pod.part or pod.name for pod in named)) or "kubelet"
+    """Return the names of the control plane components that use this file or image, for a message."""
+    users = [pod for pod in pods if path in (*pod.files, *pod.images, *(value for _, value in pod.flags))]
+    return " and ".join(dict.fromkeys(pod.part or pod.name for pod in users)) or "kubelet"
 
 
 FACTS = {"lib/needs.sh": "kubeconfig_servers logins missing_needs needed_certificates"}
-_NEEDS_MAX = 1000
-"""Each may become a finding. A control plane has about 50."""
+_MAX_REQUIREMENTS = 1000
+"""Limits the number of findings that a host can cause. A real control plane has about 50 requirements."""
 
 
 def read_needs(facts: Mapping[str, str]) -> StartNeeds:
     """Parse the output of `templates/host/lib/needs.sh`."""
-    missing = [line.partition(" ")[::2] for line in facts.get("missing_needs", "").splitlines()[:_NEEDS_MAX]]
-    logins = [line.partition(" ")[::2] for line in facts.get("logins", "").splitlines()[:_NEEDS_MAX]]
-    servers = [line.partition(" ")[::2] for line in facts.get("kubeconfig_servers", "").splitlines()[:_NEEDS_MAX]]
+    missing = [line.partition(" ")[::2] for line in facts.get("missing_needs", "").splitlines()[:_MAX_REQUIREMENTS]]
+    logins = [line.partition(" ")[::2] for line in facts.get("logins", "").splitlines()[:_MAX_REQUIREMENTS]]
+    servers = [
+        line.partition(" ")[::2] for line in facts.get("kubeconfig_servers", "").splitlines()[:_MAX_REQUIREMENTS]
+    ]
     return StartNeeds(
-        certificates=parse_certificates(facts.get("needed_certificates", ""), _NEEDS_MAX),
-        missing_files=tuple(what for kind, what in missing if kind == "file"),
-        unknown_images=tuple(what for kind, what in missing if kind == "unknown-image"),
-        missing_images=tuple(what for kind, what in missing if kind == "image"),
+        certificates=parse_certificates(facts.get("needed_certificates", ""), _MAX_REQUIREMENTS),
+        missing_files=tuple(name for kind, name in missing if kind == "file"),
+        unknown_images=tuple(name for kind, name in missing if kind == "unknown-image"),
+        missing_images=tuple(name for kind, name in missing if kind == "image"),
         servers=tuple(servers),
         logins=tuple(logins),
     )

@@ -1,4 +1,4 @@
-"""Addresses of hosts: in URLs, in the files of their kernels, and as other masters reach them."""
+"""Host addresses: parse them from URLs and /proc/net, and choose the ones that other masters can reach."""
 
 from __future__ import annotations
 
@@ -16,22 +16,22 @@ _ROUTE = re.compile(r"\S+\s+[0-9A-F]{8}(?:\s+\S+){5}\s+[0-9A-F]{8}(?!\S)")  # de
 
 
 def name_of(url: str) -> str:
-    """The host name or address that a URL names."""
+    """Return the host name or IP address in a URL."""
     return urlsplit(url).hostname or ""
 
 
 def port_of(url: str) -> int:
-    """The port that a URL names."""
+    """Return the port of a URL, or the default port of its scheme."""
     return urlsplit(url).port or (443 if url.startswith("https:") else 80)
 
 
 def ports_in(urls: str) -> frozenset[int]:
-    """Return the ports that the URLs in a text name."""
+    """Return the explicit ports of all URLs in a text."""
     return frozenset(int(port) for port in re.findall(r":([0-9]{1,5})/?(?=[,;\s]|$)", urls))
 
 
 def is_address(text: str) -> bool:
-    """Whether the text is an IP address rather than a name."""
+    """Return whether the text is an IP address rather than a name."""
     try:
         ipaddress.ip_address(text)
     except ValueError:
@@ -40,70 +40,78 @@ def is_address(text: str) -> bool:
 
 
 def needs_resolving(name: str) -> bool:
-    """Whether a peer's name must lead to its host. An address needs nothing, and only a single member is localhost."""
+    """Return whether a peer's name must be resolved. IP addresses need not be, nor `localhost` of a single member."""
     return not is_address(name) and name != "localhost"
 
 
 def is_loopback(text: str) -> bool:
-    """Whether the text is an address that every host has for itself."""
+    """Return whether the text is a loopback address."""
     return is_address(text) and ipaddress.ip_address(text).is_loopback
 
 
-def peer_address(host: Host, view: HostFacts) -> str:
-    """The address at which other masters reach this one, by the best evidence."""
-    return peer_addresses(host, view)[0]
+def peer_address(host: Host, facts: HostFacts) -> str:
+    """Return the most likely address at which other masters reach this master."""
+    return peer_addresses(host, facts)[0]
 
 
-def api_addresses(host: Host, view: HostFacts) -> tuple[str, ...]:
-    """The addresses at which a host may reach its own API server. A balancer may use the port at other ones."""
-    return (view.api.address,) if view.api.address else tuple(dict.fromkeys(("127.0.0.1", peer_address(host, view))))
+def api_addresses(host: Host, facts: HostFacts) -> tuple[str, ...]:
+    """Return the addresses at which a host may reach its own API server.
+
+    Its other addresses are not tried, because a load balancer may listen there on the same port.
+    """
+    return (facts.api.address,) if facts.api.address else tuple(dict.fromkeys(("127.0.0.1", peer_address(host, facts))))
 
 
-def peer_addresses(host: Host, view: HostFacts) -> tuple[str, ...]:
-    """The addresses at which other masters may reach this one. More than one: nothing shows which it is.
+def peer_addresses(host: Host, facts: HostFacts) -> tuple[str, ...]:
+    """Return the addresses at which other masters may reach this master. Several results mean that it is ambiguous.
 
-    Behind a translating gateway the address that the laptop uses is not one of the host's own. Others of its own lead
-    nowhere: those of bridges for containers. SSH may have a network of its own. The first of these that the host has
-    decides:
+    Behind NAT, the address that the laptop uses is not one of the host's own. Some of the host's own addresses, such as
+    those of container bridges, are unreachable for others, and SSH may use a separate network. So the first of these
+    rules that matches one of the host's own addresses wins:
 
-    1. The inventory's address, if the member listens there or its peer URL leads there.
-    2. Where its peer URL leads. A name may have several addresses: each of them will do.
-    3. The inventory's address, unless the member listens at another one.
-    4. Where the member listens.
+    1. The inventory's address, if the member listens on it or its peer URL resolves to it.
+    2. The address that the peer URL resolves to. If the name has several addresses, any of them will do.
+    3. The inventory's address, unless the member listens on another one.
+    4. The address on which the member listens.
     5. An address in the network of the default route.
     """
-    own = {address for address in view.machine.own_addresses if not is_loopback(address)}
+    own = {address for address in facts.machine.own_addresses if not is_loopback(address)}
     if is_loopback(host.address) or not own:
         return (host.address,)
-    witnesses = [{host.address}]
-    if etcd := view.member.config:
+    preferences = [{host.address}]
+    if etcd := facts.member.config:
         ssh = set() if etcd.address in own - {host.address} else {host.address}
-        peer = {name_of(etcd.peer_url), *view.machine.resolves.get(name_of(etcd.peer_url), ())}
-        one_of_peer = [peer & {etcd.address}, peer & view.machine.routed_addresses, set(_sorted(own & peer)[:1])]
-        witnesses = [ssh & {etcd.address, *peer}, *one_of_peer, ssh, {etcd.address}]
-    found = next((own & named for named in (*witnesses, view.machine.routed_addresses) if own & named), own)
-    return _sorted(found)
+        peer = {name_of(etcd.peer_url), *facts.machine.resolves.get(name_of(etcd.peer_url), ())}
+        peer_choices = [
+            peer & {etcd.address},
+            peer & facts.machine.routed_addresses,
+            set(_sort_ipv4_first(own & peer)[:1]),
+        ]
+        preferences = [ssh & {etcd.address, *peer}, *peer_choices, ssh, {etcd.address}]
+    matches = (own & preferred for preferred in (*preferences, facts.machine.routed_addresses))
+    return _sort_ipv4_first(next(filter(None, matches), own))
 
 
-def _sorted(addresses: Iterable[str]) -> tuple[str, ...]:
-    return tuple(sorted(addresses, key=lambda it: (":" in it, ipaddress.ip_address(it))))
+def _sort_ipv4_first(addresses: Iterable[str]) -> tuple[str, ...]:
+    return tuple(sorted(addresses, key=lambda address: (":" in address, ipaddress.ip_address(address))))
 
 
-def ssh_places(host: Host, view: HostFacts, port: int) -> tuple[tuple[str, int], ...]:
-    """Addresses and ports at which other masters may reach this one's sshd, the likeliest first.
+def ssh_places(host: Host, facts: HostFacts, port: int) -> tuple[tuple[str, int], ...]:
+    """Return the addresses and ports at which other masters may reach this master's sshd, the likeliest first.
 
-    The laptop's address for it may be a gateway's. Loopback addresses are left out: each host reaches itself there.
+    The address that the laptop uses may be that of a NAT gateway. Loopback addresses are left out, because another host
+    would only reach itself there.
     """
-    own = peer_address(host, view)
-    places = dict.fromkeys(((host.address, port), (own, port), (own, SSH_PORT)))
-    return tuple(place for place in places if not (is_address(place[0]) and ipaddress.ip_address(place[0]).is_loopback))
+    own = peer_address(host, facts)
+    endpoints = dict.fromkeys(((host.address, port), (own, port), (own, SSH_PORT)))
+    return tuple(endpoint for endpoint in endpoints if not is_loopback(endpoint[0]))
 
 
 def parse_own_addresses(fib_trie: str, if_inet6: str = "") -> frozenset[str]:
-    """Parse two files of /proc/net -> the host's own addresses, without those of a link alone.
+    """Parse /proc/net/fib_trie and /proc/net/if_inet6 into the host's own addresses, without link-local IPv6 ones.
 
-    In the routing trie a `host LOCAL` line follows its address; the other file has address, index, prefix length and
-    scope in hex (Linux, net/ipv6/addrconf.c, if6_seq_show): 20 is a link's.
+    In fib_trie, a `host LOCAL` line follows each own address. if_inet6 has the address, index, prefix length and scope
+    in hex (Linux, net/ipv6/addrconf.c, if6_seq_show), and scope 20 means link-local.
     """
     own = re.findall(r"\|-- ([0-9.]+)\n\s+/32 host LOCAL", fib_trie)
     for number in re.findall(r"^([0-9a-f]{32}) \S+ \S+ (?!20)", if_inet6, re.MULTILINE):
@@ -112,9 +120,9 @@ def parse_own_addresses(fib_trie: str, if_inet6: str = "") -> frozenset[str]:
 
 
 def parse_routed_addresses(routes: str, own: frozenset[str]) -> frozenset[str]:
-    """Parse /proc/net/route -> the host's own addresses in the networks of the default route's interface.
+    """Parse /proc/net/route, and return those of ``own`` that are in a network of the default route's interface.
 
-    Its numbers are 32-bit words in hex, with their bytes reversed (little-endian).
+    The file has addresses as 32-bit little-endian words in hex.
     """
     rows = [line.split() for line in routes.splitlines() if _ROUTE.match(line)]
     devices = {row[0] for row in rows if row[1] == row[7] == "00000000"}
@@ -130,7 +138,7 @@ def parse_routed_addresses(routes: str, own: frozenset[str]) -> frozenset[str]:
 
 
 def parse_names(text: str) -> dict[str, tuple[str, ...]]:
-    """Parse lines of name and address -> the addresses by name."""
+    """Parse `NAME ADDRESS` lines into the addresses of each name."""
     names: dict[str, list[str]] = {}
     for line in text.splitlines():
         name, _, address = line.partition(" ")

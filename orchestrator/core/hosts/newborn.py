@@ -1,9 +1,9 @@
-"""Finds members that have begun a cluster of their own. Pure.
+"""Detect members that have started a new, empty cluster of their own.
 
-On an empty disk, etcd may begin a new cluster: the configuration of a first master often lists only itself. That
-cluster is healthy and empty, while the real data is on the other masters. A cluster id tells nothing here, because
-every restore draws a new one. What tells is the namespace kube-system that the member serves: do the others have it in
-their data?
+On an empty disk, etcd may start a new cluster, because the first master's configuration often lists only itself. That
+cluster is healthy and empty, while the real data is on the other masters. The cluster id does not reveal this, because
+every restore generates a new id. Instead, the UID of the member's kube-system namespace is searched for in the other
+masters' databases.
 """
 
 from __future__ import annotations
@@ -21,31 +21,40 @@ _UID = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 
 @dataclass(frozen=True, slots=True)
 class Doubt:
-    """``host`` answers for a cluster without ``other``, which has data: does that data have this kube-system?"""
+    """A suspicion that a member has started a new cluster, and the query that tests it.
+
+    Attributes:
+        host: The master whose member is suspected.
+        other: A master that has data but is not seen to be in that member's cluster.
+        query: The query, for ``other``, that searches its database for the kube-system UID of ``host``.
+    """
 
     host: str
     other: str
     look: Script
 
 
-def doubts(views: Mapping[str, HostFacts]) -> Iterator[Doubt]:
-    """What to ask, if a member's cluster lists fewer members than there are masters."""
-    masters = {name: view for name, view in views.items() if view.member.config}
-    for name, view in masters.items():
-        live = view.member.live
+def doubts(facts_by_host: Mapping[str, HostFacts]) -> Iterator[Doubt]:
+    """Yield the suspicions to test for each member whose cluster has fewer members than there are masters."""
+    masters = {name: facts for name, facts in facts_by_host.items() if facts.member.config}
+    for name, facts in masters.items():
+        live = facts.member.live
         if live is None or len(live.members) >= len(masters) or not _UID.fullmatch(live.kube_system_uid or ""):
             continue
-        for other, its in masters.items():
-            if its.member.cluster_id != live.cluster_id and its.volume.members_on_disk and its.member.config:
-                values = {"database": f"{its.member.config.member_path}/snap/db", "uid": str(live.kube_system_uid)}
-                look = Script(file="observe/has_namespace.sh", values=values, timeout_s=timeouts.LOOK_S)
-                yield Doubt(name, other, look)
+        for other, peer in masters.items():
+            if peer.member.cluster_id != live.cluster_id and peer.volume.members_on_disk and peer.member.config:
+                values = {"database": f"{peer.member.config.member_path}/snap/db", "uid": str(live.kube_system_uid)}
+                query = Script(file="observe/has_namespace.sh", values=values, timeout_s=timeouts.LOOK_S)
+                yield Doubt(name, other, query)
 
 
-def without_newborn(views: Mapping[str, HostFacts], newborn: Collection[str]) -> dict[str, HostFacts]:
-    """The views, without what these masters' members answer: it is true of their own clusters only."""
+def without_newborn(facts_by_host: Mapping[str, HostFacts], newborn: Collection[str]) -> dict[str, HostFacts]:
+    """Return the facts with these masters marked as new clusters.
 
-    def silenced(view: HostFacts) -> HostFacts:
-        return replace(view, member=replace(view.member, live=None, is_newborn=True))
+    Their members' live state is dropped, because it describes their own clusters, not the real one.
+    """
 
-    return {name: silenced(view) if name in newborn else view for name, view in views.items()}
+    def mark(facts: HostFacts) -> HostFacts:
+        return replace(facts, member=replace(facts.member, live=None, is_newborn=True))
+
+    return {name: mark(facts) if name in newborn else facts for name, facts in facts_by_host.items()}

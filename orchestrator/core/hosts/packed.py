@@ -1,4 +1,4 @@
-"""Answers that a host has packed for a slow line (templates/host/lib/squeeze.sh). Pure."""
+"""Decompress output that a host has compressed for a slow connection (templates/host/lib/squeeze.sh)."""
 
 from __future__ import annotations
 
@@ -7,26 +7,26 @@ from collections.abc import Iterator
 
 from orchestrator.etcd.members import AnswerError
 
-_GZIP, _GZIP_WINDOW = b"\x1f\x8b", 31
-_STEP_BYTES = 1 << 10
-"""Deflate packs 1032 to 1 at best, so a step gives about a megabyte at most."""
+_GZIP_MAGIC, _GZIP_WINDOW = b"\x1f\x8b", 31
+_CHUNK_BYTES = 1 << 10
+"""Deflate compresses by at most 1032 to 1, so one chunk expands to about a megabyte at most."""
 
 
-def unpack(answer: memoryview, most_bytes: int) -> Iterator[bytes]:
-    """Yield an answer in small pieces; a host without gzip sends it plain.
+def unpack(output: memoryview, most_bytes: int) -> Iterator[bytes]:
+    """Yield the decompressed output in small pieces. Plain output, from a host without gzip, is passed through.
 
-    Raises ``AnswerError`` if it is damaged, or has more than ``most_bytes``.
+    Raises ``AnswerError`` if the output is damaged or expands to more than ``max_bytes``.
     """
-    is_packed, unpacker, done_bytes = answer[:2] == _GZIP, zlib.decompressobj(_GZIP_WINDOW), 0
-    for start in range(0, len(answer), _STEP_BYTES):
-        step = answer[start : start + _STEP_BYTES]
+    is_compressed, decompressor, done_bytes = output[:2] == _GZIP_MAGIC, zlib.decompressobj(_GZIP_WINDOW), 0
+    for start in range(0, len(output), _CHUNK_BYTES):
+        chunk = output[start : start + _CHUNK_BYTES]
         try:
-            piece = unpacker.decompress(step) if is_packed else bytes(step)
+            piece = decompressor.decompress(chunk) if is_compressed else bytes(chunk)
         except zlib.error as error:
-            raise AnswerError(f"its answer is damaged: {error}") from error
+            raise AnswerError(f"its response is damaged: {error}") from error
         done_bytes += len(piece)
         if done_bytes > most_bytes:
-            raise AnswerError(f"its answer has more than {most_bytes >> 20} MiB")
+            raise AnswerError(f"its response has more than {most_bytes >> 20} MiB")
         yield piece
-        if unpacker.eof:
+        if decompressor.eof:
             return

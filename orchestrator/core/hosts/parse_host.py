@@ -40,9 +40,9 @@ FACTS = {
     " parent_device real_paths refusal sudo_logs tools versions wal_disk",
 }
 _UNIT = re.compile(r"[\w:.\\@-]+", re.ASCII)
-"""Units are named in commands for the operator."""
+"""Restricts unit names to safe characters, because they appear in commands that the operator runs."""
 _OWNER = re.compile(r"([0-9]{1,10}:[0-9]{1,10} [0-7]{1,4})(?: (\w{1,99}:[!-~]{1,400})| .*)?", re.ASCII)
-"""`UID:GID MODE LABEL` of a member's data. It reaches other hosts: a master without data takes it from its peers."""
+"""`UID:GID MODE LABEL` of a member's data. It is validated because a master without data copies it from its peers."""
 _RUNTIMES = ("docker", "containerd", "crio")
 _SECONDS = re.compile(r"-?[0-9]{1,12}")
 
@@ -73,7 +73,7 @@ def read_basics(host: Host, facts: Mapping[str, str], clock_offset_s: float) -> 
         image_disk=parse_disk(facts.get("image_disk", "")),
         image_gc_percent=to_int(facts.get("image_gc_percent", ""), MachineFacts().image_gc_percent),
     )
-    claimed = "claim" in facts and host.role is not Role.WORKER  # runs claim masters: a worker has no say in it
+    claimed = "claim" in facts and host.role is not Role.WORKER  # runs do not claim workers, so ignore a claim there
     markers = RunMarkers(
         claim=parse_claim(facts["claim"], facts.get("silent_s", "")) if claimed else None,
         hold=parse_hold(facts.get("hold", "")),
@@ -83,11 +83,11 @@ def read_basics(host: Host, facts: Mapping[str, str], clock_offset_s: float) -> 
     return HostFacts(host=host.name, machine=machine, kubelet=parse_kubelet(facts), markers=markers)
 
 
-def read_volume(view: HostFacts, facts: dict[str, str]) -> HostFacts:
-    """Add the output of that look to the view."""
+def read_volume(host_facts: HostFacts, facts: dict[str, str]) -> HostFacts:
+    """Return ``host_facts`` completed with the output of `templates/host/observe/volume.sh`."""
     stat = facts.get("data_stat", "").split()
     inodes = facts.get("data_inodes", "").split()
-    counts_inodes = len(inodes) > 3 and inodes[1] != "0"  # btrfs has no limit, and says 0 of 0
+    counts_inodes = len(inodes) > 3 and inodes[1] != "0"  # btrfs has no inode limit, and reports 0 of 0
     kib = facts.get("data_kib", "").split()
     owner = _OWNER.fullmatch(facts.get("owner", "").strip())
     volume = VolumeFacts(
@@ -106,7 +106,7 @@ def read_volume(view: HostFacts, facts: dict[str, str]) -> HostFacts:
         mounts_within=tuple(facts.get("mounts_within", "").splitlines()),
     )
     member = replace(
-        at_real_paths(view.member, facts.get("real_paths", "")),
+        at_real_paths(host_facts.member, facts.get("real_paths", "")),
         missing_certificates=tuple(facts.get("missing_certificates", "").split()),
         tools=parse_tools(facts.get("tools", "")),
         trust=parse_trust(facts),
@@ -116,15 +116,15 @@ def read_volume(view: HostFacts, facts: dict[str, str]) -> HostFacts:
         etcdctl=path if is_host_path(path := facts.get("etcdctl", "").strip()) else "",
     )
     machine = replace(
-        view.machine,
-        sudo_logs=any(not it.startswith("!") for it in facts.get("sudo_logs", "").split()),
+        host_facts.machine,
+        sudo_logs=any(not option.startswith("!") for option in facts.get("sudo_logs", "").split()),
         versions=parse_versions(facts.get("versions", "")),
     )
-    return replace(view, machine=machine, volume=volume, member=member, needs=read_needs(facts))
+    return replace(host_facts, machine=machine, volume=volume, member=member, needs=read_needs(facts))
 
 
 def at_real_paths(member: MemberFacts, text: str) -> MemberFacts:
-    """The member with the paths behind symbolic links: what is renamed must stay on the disk where the data is."""
+    """Return the member with the symbolic links in its paths resolved, so that renames stay on the data's disk."""
     paths = dict(line.split(" ", 1) for line in text.splitlines() if " /" in line)
     if member.config is None or not paths:
         return member
@@ -139,13 +139,13 @@ def at_real_paths(member: MemberFacts, text: str) -> MemberFacts:
 
 
 def parse_versions(text: str) -> dict[str, tuple[int, int]]:
-    """Parse first lines of `--version`: `systemd 219`, `stat (GNU coreutils) 8.22`, `flock from util-linux 2.23.2`."""
-    found = re.findall(r"\b(systemd|coreutils|util-linux)\)? ([0-9]{1,6})(?:\.([0-9]{1,6}))?", text)
-    return {name: (int(major), int(minor or 0)) for name, major, minor in found}
+    """Parse `--version` lines such as `systemd 219`, `stat (GNU coreutils) 8.22` and `flock from util-linux 2.23.2`."""
+    matches = re.findall(r"\b(systemd|coreutils|util-linux)\)? ([0-9]{1,6})(?:\.([0-9]{1,6}))?", text)
+    return {name: (int(major), int(minor or 0)) for name, major, minor in matches}
 
 
 def parse_disk(text: str) -> Disk | None:
-    """Parse the output of `df -P -k` for one folder, or its last line -> a Disk."""
+    """Parse the output of `df -P -k` for one directory, with or without its header. Return None if it is invalid."""
     columns = text.strip().rpartition("\n")[2].split()
     free_kib = to_int(columns[3], None) if len(columns) > 5 else None
     if free_kib is None:
@@ -154,7 +154,7 @@ def parse_disk(text: str) -> Disk | None:
 
 
 def parse_units(text: str) -> dict[str, str]:
-    """Parse `systemctl show` blocks -> unit name to state: `not-found` or `active`, `inactive`, ..."""
+    """Parse `systemctl show` blocks into the state of each unit, such as `active`, `inactive` or `not-found`."""
     units: dict[str, str] = {}
     for lines in text.strip().split("\n\n"):
         values = dict(line.partition("=")[::2] for line in lines.splitlines())
@@ -165,20 +165,22 @@ def parse_units(text: str) -> dict[str, str]:
 
 
 def parse_claim(text: str, silent_s: str) -> Claim:
-    """Parse the claim's JSON line -> a Claim. A line that cannot be read still means that somebody holds the host.
+    """Parse a claim's JSON line. A line that cannot be read still means that somebody has claimed the host.
 
-    ``silent_s`` is seconds, or `ended`.
+    ``heartbeat_age`` is the number of seconds since the last heartbeat, or `ended` if the holder has exited.
     """
-    silent = None if silent_s.strip() == "ended" else int(silent_s) if _SECONDS.fullmatch(silent_s.strip()) else 0
+    age_s: int | None = int(silent_s) if _SECONDS.fullmatch(silent_s.strip()) else 0
+    if silent_s.strip() == "ended":
+        age_s = None
     try:
         claim = json.loads(text)
         check_format(claim.get("format", 1), newest=1)
-        told = (claim["attempt"], claim["laptop"], claim["taken_at_utc"])
-        attempt, laptop, taken = (printable(str(it)[:99]) for it in told)
+        fields = (claim["attempt"], claim["laptop"], claim["taken_at_utc"])
+        attempt, laptop, taken_at = (printable(str(value)[:99]) for value in fields)
         if run := parse_run(str(claim["run"])):
-            return Claim(run, attempt, laptop, taken, silent)
+            return Claim(run, attempt, laptop, taken_at, age_s)
     except NewerFormatError:
-        return Claim("unknown", "", f"unknown (its claim is {NEWER})", "an unknown time", silent)
+        return Claim("unknown", "", f"unknown (its claim is {NEWER})", "an unknown time", age_s)
     except (ValueError, KeyError, AttributeError, RecursionError):
         pass
-    return Claim("unknown", "", "unknown (damaged claim)", "an unknown time", silent)
+    return Claim("unknown", "", "unknown (damaged claim)", "an unknown time", age_s)

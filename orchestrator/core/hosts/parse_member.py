@@ -1,4 +1,4 @@
-"""What a member answers on its ports, and what its host says about certificates and keys. Pure."""
+"""Parse a member's responses on its peer and client ports, and the facts about its certificates and keys."""
 
 from __future__ import annotations
 
@@ -28,17 +28,17 @@ FACTS = {
     "observe/volume.sh": "api_leases certificates_shown client_alarms client_connections client_health client_revision"
     " client_status kube_system peer_hashkv peer_members peer_version shared_files",
 }
-_NEEDS_USER = ("user name is empty", "permission denied", "CommonName of client sending a request against gateway")
-"""etcd's words if authentication is enabled (etcd 3.5, api/v3rpc/rpctypes/error.go, server/embed/serve.go)."""
+_AUTH_ERRORS = ("user name is empty", "permission denied", "CommonName of client sending a request against gateway")
+"""etcd's errors when authentication is enabled (etcd 3.5, api/v3rpc/rpctypes/error.go, server/embed/serve.go)."""
 
 
 def parse_live(facts: dict[str, str]) -> LiveMember | None:
-    """Parse one member's answers on its peer and client port; None if the peer port did not answer."""
+    """Parse one member's responses on its peer and client ports. Return None if the peer port did not respond."""
     peer, version, health = (
         parse_http(facts.get(name, "")) for name in ("peer_members", "peer_version", "client_health")
     )
     try:
-        members = {member_key(it.name, it.peer_urls): it for it in parse_members(peer.body)}
+        members = {member_key(member.name, member.peer_urls): member for member in parse_members(peer.body)}
         return LiveMember(
             version=parse_versions(version.body).server,
             cluster_id=peer.headers.get("x-etcd-cluster-id", ""),
@@ -49,8 +49,8 @@ def parse_live(facts: dict[str, str]) -> LiveMember | None:
             answers_clients=bool(health.body),
             has_quorum=bool(health.body) and parse_health(health.body).healthy,
             kube_system_uid=_uid(parse_http(facts.get("kube_system", "")).body),
-            api_servers=_last_parts(parse_http(facts.get("api_leases", "")).body),
-            wants_user=any(words in facts.get("kube_system", "") for words in _NEEDS_USER),
+            api_servers=_key_basenames(parse_http(facts.get("api_leases", "")).body),
+            wants_user=any(message in facts.get("kube_system", "") for message in _AUTH_ERRORS),
             clients=tuple(filter(None, map(parse_address, facts.get("client_connections", "").split()))),
             alarms=_alarms(facts),
             used_bytes=status.used_bytes if (status := _status(facts)) else 0,
@@ -66,7 +66,7 @@ def _status(facts: dict[str, str]) -> Status | None:
 
 
 def _alarms(facts: dict[str, str]) -> tuple[str, ...] | None:
-    """Read the active alarms from the status, or else from `/health`, which names one from etcd 3.5 on."""
+    """Read the active alarms from the status, or else from `/health`, which reports an alarm from etcd 3.5 on."""
     if status := _status(facts):
         return _alarms_in(" ".join(status.errors))
     if "client_alarms" not in facts:
@@ -83,7 +83,7 @@ def _alarms_in(text: str) -> tuple[str, ...]:
 
 
 def _revision(facts: dict[str, str]) -> int:
-    """Read the revision from whichever answer has it; 0 if none has."""
+    """Read the revision from the first response that has one, or return 0."""
     with suppress(ValueError, OverflowError):
         return max(0, int(float(facts.get("client_revision", "").partition(" ")[2])))
     if status := _status(facts):
@@ -95,36 +95,36 @@ def _revision(facts: dict[str, str]) -> int:
     return 0
 
 
-def _uid(answer: str) -> str | None:
-    """Read the UID of the one object in an answer; None if there is no object, or it cannot be read."""
+def _uid(body: str) -> str | None:
+    """Read the UID of the single object in a range response. Return None if it is missing or unreadable."""
     try:
-        found = parse_range(answer)
-        return read_uid(found.kvs[0].value) if found.kvs else None
+        response = parse_range(body)
+        return read_uid(response.kvs[0].value) if response.kvs else None
     except (AnswerError, ObjectError):
         return None
 
 
-def _last_parts(answer: str) -> tuple[str, ...]:
-    """Read the last part of each key in an answer; nothing if it cannot be read."""
+def _key_basenames(body: str) -> tuple[str, ...]:
+    """Return the last path component of each key in a range response, or nothing if the response is unreadable."""
     try:
-        return tuple(pair.key.decode("utf-8", "replace").rpartition("/")[2] for pair in parse_range(answer).kvs)
+        return tuple(pair.key.decode("utf-8", "replace").rpartition("/")[2] for pair in parse_range(body).kvs)
     except AnswerError:
         return ()
 
 
 def parse_trust(facts: dict[str, str]) -> Trust:
     """Parse the output of `templates/host/lib/certificate.sh` and the lines of sha256sum."""
-    sums = [line.split("  ", 1) for line in facts.get("shared_files", "").splitlines() if "  " in line]
+    checksums = [line.split("  ", 1) for line in facts.get("shared_files", "").splitlines() if "  " in line]
     return Trust(
         certificates=parse_certificates(facts.get("certificates_shown", ""), 2),  # peer, client
-        files={path: sha256 for sha256, path in sums},
+        files={path: sha256 for sha256, path in checksums},
         encryption_keys=_encryption_keys(facts["encryption_keys"]) if "encryption_keys" in facts else None,
         encryption=parse_rules(facts.get("encryption_rules", "")),
     )
 
 
 def _encryption_keys(text: str) -> tuple[str, ...]:
-    """Parse lines such as `- aescbc:` and `- name: key1` -> `aescbc key1`; `identity` has no key."""
+    """Turn lines such as `- aescbc:` and `- name: key1` into `aescbc key1`. The provider `identity` has no key name."""
     keys, provider = [], ""
     for line in text.splitlines():
         word, _, name = (part.strip(" -\"'") for part in line.partition(":"))

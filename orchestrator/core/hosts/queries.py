@@ -1,4 +1,4 @@
-"""Questions to a host's own member and API server: the values of the scripts, and the answer about keys."""
+"""Script values for querying a host's own member and API server, and the parser for etcd's range responses."""
 
 from __future__ import annotations
 
@@ -14,24 +14,24 @@ from orchestrator.etcd.members import AnswerError, Range, parse_range
 from orchestrator.parse_limit import TOO_HEAVY, WEIGHT_MAX, weight
 
 NAMES_BYTES_MAX = 24 << 20
-"""The memory for names that are kept from page to page."""
+"""The memory limit for the names that are collected across all pages of a range."""
 
 
 class Names:
-    """Counts the memory for the names that a reader keeps. A host can make up millions of them."""
+    """Tracks the memory used by collected names, because a faulty host could report millions of them."""
 
     def __init__(self) -> None:
         self.used_bytes = 0
 
     def keep(self, name: str, entry_bytes: int) -> None:
-        """Count a name and what is kept with it. Raises ``AnswerError`` if there is no room."""
+        """Count a name plus ``entry_bytes`` of related data. Raises ``AnswerError`` if the limit is exceeded."""
         self.used_bytes += len(name) * (1 if name.isascii() else 4) + entry_bytes
         if self.used_bytes > NAMES_BYTES_MAX:
             raise AnswerError(f"the names in its keys take more than {NAMES_BYTES_MAX >> 20} MiB")
 
 
 def peer_values(etcd: EtcdConfig) -> dict[str, str]:
-    """The values for questions on the peer port."""
+    """Return the script values for queries on the peer port."""
     tls = etcd.peer_tls
     return {
         "peer_url": etcd.peer_url,
@@ -43,8 +43,10 @@ def peer_values(etcd: EtcdConfig) -> dict[str, str]:
 
 
 def client_values(etcd: EtcdConfig) -> dict[str, str]:
-    """The values for questions on the client port, or on the one that etcd keeps for HTTP alone. The peers' certificate
-    is tried if the server's is not valid for clients."""
+    """Return the script values for queries on the client port, or on etcd's HTTP-only port if there is one.
+
+    The peer certificate is a fallback for a server certificate that is not valid for client authentication.
+    """
     tls, peer = etcd.client_tls, etcd.peer_tls
     return {
         "client_url": etcd.gateway_url,
@@ -57,24 +59,27 @@ def client_values(etcd: EtcdConfig) -> dict[str, str]:
     }
 
 
-def api_values(host: Host, view: HostFacts, run: str) -> Values:
-    """The values for questions to the host's API server during that run."""
+def api_values(host: Host, facts: HostFacts, run: str) -> Values:
+    """Return the script values for queries to the host's API server during the given run."""
     return {
-        "port": str(view.api.port),
+        "port": str(facts.api.port),
         "private": f"{host.paths.state}/{run}",
         "kubeconfig": host.paths.kubeconfig,
-        "addresses": api_addresses(host, view),
+        "addresses": api_addresses(host, facts),
     }
 
 
 def read_range(stdout: bytes) -> Range:
-    """Parse an answer about keys, packed or not. Raises ``AnswerError`` with the member's own words if it refused."""
-    unpacked = b"".join(unpack(memoryview(stdout), MAX_OUTPUT_BYTES))
-    if weight(unpacked) > WEIGHT_MAX:
+    """Parse etcd's response to a range request, which may be compressed.
+
+    Raises ``AnswerError``, with the member's own message if it refused the request.
+    """
+    decompressed = b"".join(unpack(memoryview(stdout), MAX_OUTPUT_BYTES))
+    if weight(decompressed) > WEIGHT_MAX:
         raise AnswerError(TOO_HEAVY)
-    answer = parse_http(unpacked.decode("utf-8", "replace"))
-    if not answer.status:
-        raise AnswerError("no answer on its client port")
-    if answer.status != 200:
-        raise AnswerError(f"its answer is HTTP {answer.status}: {' '.join(answer.body.split())[:200]}")
-    return parse_range(answer.body)
+    response = parse_http(decompressed.decode("utf-8", "replace"))
+    if not response.status:
+        raise AnswerError("no response on its client port")
+    if response.status != 200:
+        raise AnswerError(f"its response is HTTP {response.status}: {' '.join(response.body.split())[:200]}")
+    return parse_range(response.body)

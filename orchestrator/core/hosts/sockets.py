@@ -6,18 +6,20 @@ import ipaddress
 
 
 def socket_pattern(addresses: frozenset[str], ports: tuple[int, ...]) -> str:
-    """A pattern for the local column of /proc/net/tcp and tcp6: these addresses, or all, with these ports."""
-    wanted = {"0" * 8, "0" * 32}
+    """Return a regex for the local address column that matches these ports on these addresses or on a wildcard."""
+    hex_addresses = {"0" * 8, "0" * 32}
     for address in addresses:
-        wanted.add(_kernel_hex(address))
+        hex_addresses.add(_kernel_hex(address))
         if "." in address:
-            wanted.add(_kernel_hex(f"::ffff:{address}"))
-    return "|".join(f"{address}:{port:04X}" for address in sorted(wanted) for port in sorted(set(ports)))
+            hex_addresses.add(_kernel_hex(f"::ffff:{address}"))
+    return "|".join(f"{address}:{port:04X}" for address in sorted(hex_addresses) for port in sorted(set(ports)))
 
 
 def parse_address(text: str) -> str:
-    """Parse an address as /proc/net/tcp prints it; an IPv4 address that is written as IPv6 becomes itself. Empty if it
-    is no address."""
+    """Parse an address as /proc/net/tcp prints it, or return an empty string if it is invalid.
+
+    An IPv4-mapped IPv6 address is returned as IPv4.
+    """
     try:
         packed = b"".join(bytes.fromhex(text[start : start + 8])[::-1] for start in range(0, len(text), 8))
         address = ipaddress.ip_address(packed)
@@ -27,6 +29,6 @@ def parse_address(text: str) -> str:
 
 
 def _kernel_hex(address: str) -> str:
-    """An address as /proc/net/tcp prints it: 32-bit words, each with its bytes reversed (little-endian)."""
+    """Format an address as /proc/net/tcp does: as 32-bit little-endian words in hex."""
     packed = ipaddress.ip_address(address).packed
     return "".join(packed[start : start + 4][::-1].hex().upper() for start in range(0, len(packed), 4))

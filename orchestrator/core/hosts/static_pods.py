@@ -1,4 +1,4 @@
-"""The static pods of a host: what its kubelet runs from its folder of manifests, and which part each of them is."""
+"""The static pods that a host's kubelet runs, and the control plane component that each of them is."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from enum import StrEnum
 
 
 class Part(StrEnum):
-    """A part of the control plane; the value is the name of its program."""
+    """A component of the control plane. The value is the name of its binary."""
 
     API_SERVER = "kube-apiserver"
     CONTROLLER_MANAGER = "kube-controller-manager"
@@ -22,12 +22,16 @@ CONTROLLERS = (Part.CONTROLLER_MANAGER, Part.SCHEDULER)
 
 @dataclass(frozen=True, slots=True)
 class StaticPod:
-    """One manifest that kubelet runs, or that an open run has moved out of kubelet's sight.
+    """One manifest that kubelet runs, or that an open run has moved out of kubelet's directory.
 
-    ``part`` is None for a pod that is not of this control plane. ``flags`` are names and values of the part's
-    container, or of the first one; a path in a value is the host's own. ``files`` are the host's files and folders that
-    it does not start without. ``ports`` are those that it uses on the host's network. A pod of etcd has
-    ``client_ports`` and a ``data`` directory, if they can be read.
+    Attributes:
+        part: The component that the pod runs; None if the pod is not part of this control plane.
+        flags: The names and values of the flags of the component's container, or else of the first container. Paths
+            are translated to paths on the host.
+        ports: The ports that the pod uses on the host's network.
+        files: The files and directories on the host without which the pod cannot start.
+        client_ports: For etcd, its client ports, if they can be read.
+        data: For etcd, its data directory, if it can be read.
     """
 
     path: str
@@ -43,11 +47,11 @@ class StaticPod:
 
     @property
     def file(self) -> str:
-        """The name of its file."""
+        """The file name of the manifest."""
         return posixpath.basename(self.path)
 
 
 def files_of(pods: Iterable[StaticPod], *parts: Part) -> tuple[str, ...]:
-    """The names of the files that run these parts, in the order of the parts."""
-    found = tuple(pods)
-    return tuple(dict.fromkeys(pod.file for part in parts for pod in found if pod.part is part))
+    """Return the file names of the manifests of these components, in the order of the components."""
+    all_pods = tuple(pods)
+    return tuple(dict.fromkeys(pod.file for part in parts for pod in all_pods if pod.part is part))

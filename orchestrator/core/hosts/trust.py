@@ -1,4 +1,4 @@
-"""Certificates and keys of a host, and what its control plane needs when it starts again."""
+"""A host's certificates and keys, and the other things that its control plane needs in order to start again."""
 
 from __future__ import annotations
 
@@ -10,9 +10,13 @@ from orchestrator.core.hosts.encryption import EncryptionRule
 
 @dataclass(frozen=True, slots=True)
 class Certificate:
-    """A certificate as openssl reads it on its host. ``state`` is empty, `soon` if it expires within 30 days,
-    `expired`, or `unread` if the file is something else. ``ends`` is the date that openssl prints; ``names`` are
-    subject alternative names."""
+    """A certificate as openssl reads it on its host.
+
+    Attributes:
+        state: `soon` if it expires within 30 days, `expired`, `unread` if the file is not a certificate, else empty.
+        ends: The expiry date as openssl prints it.
+        names: The subject alternative names.
+    """
 
     path: str
     state: str
@@ -31,9 +35,14 @@ def parse_certificates(text: str, limit: int) -> tuple[Certificate, ...]:
 
 @dataclass(frozen=True, slots=True)
 class Trust:
-    """Certificates and keys of a master, which make its members, tokens and Secrets valid. ``files`` is the sha256 by
-    path of files that all masters must share. ``encryption_keys`` are `PROVIDER NAME` from the configuration, never a
-    key; None without a configuration. ``encryption`` has its entries; None if they cannot be read."""
+    """A master's certificates and keys, on which peer connections, tokens and encrypted Secrets depend.
+
+    Attributes:
+        certificates: etcd's certificates.
+        files: The sha256 of each file that all masters must share, by path.
+        encryption_keys: `PROVIDER NAME` of each encryption key, never the key itself; None without a configuration.
+        encryption: The entries of the encryption configuration; None if they cannot be read.
+    """
 
     certificates: tuple[Certificate, ...] = ()
     files: dict[str, str] = field(default_factory=dict)
@@ -43,9 +52,13 @@ class Trust:
 
 @dataclass(frozen=True, slots=True)
 class StartNeeds:
-    """What the control plane of a host needs to start again: its certificates, and the files and images that are
-    missing. ``servers`` are the path of a kubeconfig and the URL of an API server in it. ``logins`` are kubeconfigs,
-    each with the reason why it gives no login to the API server, or an empty one. Empty if it was not asked."""
+    """What a host's control plane needs in order to start again. All fields are empty if this was not queried.
+
+    Attributes:
+        unknown_images: The images whose presence could not be checked.
+        servers: Pairs of a kubeconfig's path and an API server URL in that kubeconfig.
+        logins: Pairs of a kubeconfig's path and the reason why it cannot be used, which is empty if it works.
+    """
 
     certificates: tuple[Certificate, ...] = ()
     missing_files: tuple[str, ...] = ()
