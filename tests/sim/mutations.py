@@ -164,7 +164,7 @@ def leave_failed_hosts_behind(patch: Patch) -> None:
 def treat_returned_claim_as_released(patch: Patch) -> None:
     """Record a returned claim as the run's final release, and disable the checks for missing markers."""
     patch.setattr(coordinator, "GIVE_BACK", "release.claim")
-    patch.setattr(resumable, "refuse_forgetful", lambda *_: None)
+    patch.setattr(resumable, "require_markers", lambda *_: None)
     patch.setattr(coordinator, "forgotten", lambda *_: {})
 
 

@@ -1,4 +1,4 @@
-"""A snapshot that a master makes for this laptop: made there, copied here, checked, and deleted there."""
+"""Create a snapshot on a master, download and verify it, and delete the master's copy."""
 
 from __future__ import annotations
 
@@ -27,12 +27,18 @@ _SWEEP = "backup.sweep"
 
 
 class NoSnapshotError(Exception):
-    """This master gave no snapshot; the message says why."""
+    """A master could not provide a snapshot. The message gives the reason."""
 
 
 @dataclass(frozen=True, slots=True)
 class Making:
-    """A master on which the folder of ``run`` gets a snapshot. All methods raise NoSnapshotError."""
+    """The creation of one snapshot on one master.
+
+    All methods raise NoSnapshotError if they fail.
+
+    Attributes:
+        directory: The run's directory on the master, in which the snapshot is created.
+    """
 
     cluster: Cluster
     remote: Remote
@@ -40,27 +46,27 @@ class Making:
     attempt: str
 
     async def act(self, step: str, script: Script) -> None:
-        """Run one step there."""
+        """Run one step on the master."""
         outcome = await self.remote.run_action(step, self.attempt, self.cluster.command(script))
         if outcome.result is not ActionResult.DONE:
             raise NoSnapshotError(f"the snapshot failed: {outcome.last_line}")
 
     async def send(self, path: Path, name: str) -> None:
-        """Copy a file from the laptop into the run's directory."""
+        """Upload a file from the laptop to the run's directory on the master."""
         source, host = FileSource(path), self.remote.name
-        moved = partial(self.cluster.reporter.transfer_progress, host, total_bytes=source.size_bytes)
-        outcome = await self.remote.push(source, f"{self.folder}/{name}", "", self.attempt, moved)
+        on_progress = partial(self.cluster.reporter.transfer_progress, host, total_bytes=source.size_bytes)
+        outcome = await self.remote.push(source, f"{self.folder}/{name}", "", self.attempt, on_progress)
         if outcome.result is not ActionResult.DONE:
             raise NoSnapshotError(f"cannot copy {path}: {outcome.last_line}")
 
     async def bring(self, spool: Spool, name: str) -> SnapshotFacts:
-        """Copy the snapshot into the spool's part of that name, and read all of it."""
+        """Download the snapshot to the spool's temporary file ``name``, verify it, and return its facts."""
         path = f"{self.folder}/safety.db"
         try:
             size_bytes, sha256 = await MasterSnapshot(self.remote, path, self.cluster.scripts).measure()
-            spool.discard(name)  # of a master that was asked before
-            if why := spool.why_no_room(size_bytes):
-                raise NoSnapshotError(f"its snapshot does not fit: {why}")
+            spool.discard(name)  # an earlier download from another master may have left this file
+            if reason := spool.why_no_room(size_bytes):
+                raise NoSnapshotError(f"its snapshot does not fit: {reason}")
             received = await spool.receive(
                 name,
                 self.remote.read(path, size_bytes),
@@ -70,33 +76,35 @@ class Making:
             raise NoSnapshotError(str(error)) from error
         if received != sha256:
             raise NoSnapshotError("the received file differs from the sent one: wrong sha256")
-        return _verified(spool.part(name))
+        return _verify_snapshot(spool.part(name))
 
 
 @asynccontextmanager
-async def made_on(cluster: Cluster, view: HostFacts, run: str) -> AsyncIterator[Making]:
-    """Prepare a master for a snapshot. At the end its copy is deleted there: it has every Secret of the cluster.
-    Raises NoSnapshotError."""
-    host, attempt = view.host, new_attempt(1)
-    remote, state = cluster.remotes[host], cluster.inventory.host(host).paths.state
-    if view.machine.state_disk and view.machine.state_disk.free_bytes < view.volume.data_bytes:
-        raise NoSnapshotError(f"not enough free space in {state} for a copy of its data")
-    settled = await remote.settle(run, attempt, _SETTLE_S)
-    if not settled.ok:
-        raise NoSnapshotError(settled.detail or "another run is in progress there")
-    making = Making(cluster, remote, f"{state}/{run}", attempt)
+async def made_on(cluster: Cluster, facts: HostFacts, run: str) -> AsyncIterator[Making]:
+    """Prepare a master for taking a snapshot, and yield the job.
+
+    On exit the master's copy is deleted, because it contains every Secret of the cluster. Raises NoSnapshotError.
+    """
+    host, attempt = facts.host, new_attempt(1)
+    remote, state_directory = cluster.remotes[host], cluster.inventory.host(host).paths.state
+    if facts.machine.state_disk and facts.machine.state_disk.free_bytes < facts.volume.data_bytes:
+        raise NoSnapshotError(f"not enough free space in {state_directory} for a copy of its data")
+    settle_result = await remote.settle(run, attempt, _SETTLE_S)
+    if not settle_result.ok:
+        raise NoSnapshotError(settle_result.detail or "another run is in progress there")
+    job = Making(cluster, remote, f"{state_directory}/{run}", attempt)
     try:
         await remote.run_action(_SWEEP, attempt, cluster.command(Script(file=script_of(_SWEEP))))
-        yield making
+        yield job
     finally:
-        snapshot = f"{making.folder}/safety.db"
-        command = Command(("rm", "-f", snapshot, f"{snapshot}.part", f"{making.folder}/etcd"))
+        snapshot = f"{job.folder}/safety.db"
+        command = Command(("rm", "-f", snapshot, f"{snapshot}.part", f"{job.folder}/etcd"))
         outcome = await remote.run_action("backup.remove", attempt, command)
         if outcome.result is not ActionResult.DONE:
-            cluster.reporter.note(f"{host}: {snapshot} may be left there: {outcome.detail}")
+            cluster.reporter.note(f"{host}: could not delete {snapshot}: {outcome.detail}")
 
 
-def _verified(part: Path) -> SnapshotFacts:
+def _verify_snapshot(part: Path) -> SnapshotFacts:
     reader = ContentsReader()
     try:
         facts = open_snapshot(part, reader).facts

@@ -1,4 +1,4 @@
-"""`backup schedule` and `backup status`: timers on masters, and the status of their backups."""
+"""The `backup schedule` and `backup status` commands: install backup timers on masters, and export their metrics."""
 
 from __future__ import annotations
 
@@ -23,69 +23,85 @@ from orchestrator.errors import OrchestratorError, RefusedError, UnreachableErro
 
 @dataclass(frozen=True, slots=True)
 class Schedules:
-    """A schedule to confirm. ``plan`` is None if nothing changes; ``diffs`` are the lines of the changes."""
+    """A change of the backup schedules that the operator has yet to confirm.
+
+    Attributes:
+        plan: The plan that makes the change, or None if nothing changes.
+        diffs: The lines of a diff between the installed files and the desired ones.
+    """
 
     plan: Plan | None
     diffs: tuple[str, ...]
 
 
 async def plan_schedule(cluster: Cluster, terms: Terms | None, inventory_path: Path) -> Schedules:
-    """The plan for these terms; without terms, to delete the schedule. Changes nothing. Raises RefusedError."""
+    """Plan the installation of a backup schedule, or its removal if ``terms`` is None.
+
+    This changes nothing on the hosts. Raises RefusedError.
+    """
     cluster.refuse_silent_masters()
     masters = {host.name for host in cluster.inventory.masters}
-    seen = await cluster.observe(masters)
-    refusals.refuse_claimed(seen)
-    refusals.refuse_blocked(fault for view in seen.views.values() for fault in view.faults)
-    schedules_found, silent = await look_at_schedules(cluster)
-    if silent:
-        whys = [f"{host}: {why}" for host, why in silent.items()]
-        raise UnreachableError(one_per_line("cannot read the schedule", whys), suggest_retry())
+    observation = await cluster.observe(masters)
+    refusals.refuse_claimed(observation)
+    refusals.refuse_blocked(fault for facts in observation.views.values() for fault in facts.faults)
+    installed, unreachable = await look_at_schedules(cluster)
+    if unreachable:
+        reasons = [f"{host}: {reason}" for host, reason in unreachable.items()]
+        raise UnreachableError(one_per_line("cannot read the schedule", reasons), suggest_retry())
     templates = read_templates()
-    want: dict[str, dict[str, str]] = {name: {} for name in masters}
+    desired: dict[str, dict[str, str]] = {name: {} for name in masters}
     if terms:
         if terms.on > len(masters):
             raise UsageError(f"--on {terms.on}: the inventory has {len(masters)} masters")
-        want = wanted(cluster.inventory, seen.views, cluster.distro, cluster.scripts, templates, terms)
-    _refuse_without_systemd(schedules_found, want)
+        desired = wanted(cluster.inventory, observation.views, cluster.distro, cluster.scripts, templates, terms)
+    _require_systemd(installed, desired)
     if terms:
-        await _refuse_unready(cluster, [name for name, texts in want.items() if texts], terms)
-    changing = {name: texts for name, texts in want.items() if _differs(schedules_found[name], texts)}
-    diffs = tuple(line for name in sorted(changing) for line in diff(schedules_found[name].files, want[name], name))
+        await _require_ready_hosts(cluster, [name for name, files in desired.items() if files], terms)
+    changing = {name: files for name, files in desired.items() if _differs(installed[name], files)}
+    diffs = tuple(line for name in sorted(changing) for line in diff(installed[name].files, desired[name], name))
     if not changing:
         return Schedules(None, ())
     run = new_run(cluster.clock)
-    phases = Scheduling(cluster.inventory, seen.views, changing, run, laptop()).phases()
-    plan = plan_with_header(cluster, "schedule", run, seen.views, phases, brief(5), inventory_path=str(inventory_path))
+    phases = Scheduling(cluster.inventory, observation.views, changing, run, laptop()).phases()
+    plan = plan_with_header(
+        cluster, "schedule", run, observation.views, phases, brief(5), inventory_path=str(inventory_path)
+    )
     return Schedules(plan, diffs)
 
 
-def _differs(now: MasterSchedule, texts: dict[str, str]) -> bool:
-    return dict(now.files) != texts or (bool(texts) and not now.active)
+def _differs(installed: MasterSchedule, files: dict[str, str]) -> bool:
+    return dict(installed.files) != files or (bool(files) and not installed.active)
 
 
-def _refuse_without_systemd(schedules_found: dict[str, MasterSchedule], want: dict[str, dict[str, str]]) -> None:
-    for name, texts in want.items():
-        if texts and not schedules_found[name].systemd:
+def _require_systemd(installed: dict[str, MasterSchedule], desired: dict[str, dict[str, str]]) -> None:
+    for name, files in desired.items():
+        if files and not installed[name].systemd:
             raise RefusedError(f"{name} has no systemd and cannot run timers: run `orchestrator backup` from cron")
 
 
-async def _refuse_unready(cluster: Cluster, names: list[str], terms: Terms) -> None:
-    """Raise RefusedError if others could change a host's backups, or if the host cannot encrypt them or lacks the
-    unit for failures."""
+async def _require_ready_hosts(cluster: Cluster, names: list[str], terms: Terms) -> None:
+    """Raise RefusedError unless every named host can take scheduled backups safely.
+
+    A host is not ready if other users could modify its backups, if it cannot encrypt them, or if it lacks the systemd
+    unit that should be started when a backup fails.
+    """
     unit = started_unit(terms.on_failure, cluster.inventory.cluster)
     script = look("backup/is_ready.sh", {"folder": terms.folder, "on_failure": unit, "recipients": terms.recipients})
-    answers = await asyncio.gather(*(cluster.query(name, script) for name in names))
-    for name, answer in zip(names, answers, strict=True):
-        if answer.failure or answer.exit_code != 0:
-            why = answer.text.strip() or answer.detail or str(answer.failure or f"exit {answer.exit_code}")
-            raise RefusedError(f"{name} cannot take these backups: {printable(why)}")
+    outputs = await asyncio.gather(*(cluster.query(name, script) for name in names))
+    for name, output in zip(names, outputs, strict=True):
+        if output.failure or output.exit_code != 0:
+            reason = output.text.strip() or output.detail or str(output.failure or f"exit {output.exit_code}")
+            raise RefusedError(f"{name} cannot take these backups: {printable(reason)}")
 
 
 def write_metrics(path: Path, text: str) -> None:
-    """Replace the file atomically, so that a collector never reads half of it. Raises OrchestratorError."""
+    """Replace a metrics file atomically, so that a metrics collector never reads a partial file.
+
+    Raises OrchestratorError.
+    """
     part = path.with_name(f".{path.name}.part")
     try:
-        part.unlink(missing_ok=True)  # it may be somebody's link to a file of ours
+        part.unlink(missing_ok=True)  # another user may have planted a symlink to one of our files here
         with part.open("x", encoding="utf-8") as file:
             file.write(text)
         part.replace(path)

@@ -1,4 +1,7 @@
-"""The archive of `backup --with-secrets`: what the masters need to be rebuilt, encrypted in this laptop's memory."""
+"""Create the archive of `backup --with-secrets`: the configuration, certificates and keys that rebuild a master.
+
+The archive is encrypted in the laptop's memory, so its plaintext never reaches the disk.
+"""
 
 from __future__ import annotations
 
@@ -25,75 +28,87 @@ async def keep_secrets(
     cluster: Cluster,
     store: BackupStore,
     spool: Spool,
-    views: Mapping[str, HostFacts],
+    facts_by_host: Mapping[str, HostFacts],
     backup: tuple[str, str],
     recipients: tuple[Any, ...],
 ) -> Archived:
-    """Store one archive with the files of all masters beside the backup, whose name and time are given. A master
-    without an answer is left out. Raises UnprovenError if no master answers, OrchestratorError if the store refuses."""
+    """Store one archive with the files of all masters next to a backup.
+
+    ``backup`` is the name and the time of that backup. Unreachable masters are left out. Raises UnprovenError if no
+    master provides its files, and OrchestratorError if the store rejects the archive.
+    """
     name, at_utc = backup
     hosts = cluster.inventory.stopped
     cluster.reporter.note(f"reading configuration, certificates and keys of {', '.join(host.name for host in hosts)}")
-    folders = {host.name: cluster.distro.files(host, views[host.name]) for host in hosts if host.name in views}
-    files, failed = await _read_all(cluster, folders)
-    failed |= {host.name: "no answer" for host in hosts if host.name not in folders}
+    directories = {
+        host.name: cluster.distro.files(host, facts_by_host[host.name]) for host in hosts if host.name in facts_by_host
+    }
+    files, failed = await _read_hosts(cluster, directories)
+    failed |= {host.name: "no answer" for host in hosts if host.name not in directories}
     if not files:
-        why = "; ".join(f"{host}: {reason}" for host, reason in failed.items())
-        raise UnprovenError(f"the snapshot is stored, but no master gives its files: {why}", suggest_command("check"))
-    specifications = filter(None, await asyncio.gather(*(_specification(cluster, host) for host in files)))
-    file = f"{name}{SECRETS_ENDING}"
+        reasons = "; ".join(f"{host}: {reason}" for host, reason in failed.items())
+        raise UnprovenError(
+            f"the snapshot is stored, but no master's files could be read: {reasons}", suggest_command("check")
+        )
+    specifications = filter(None, await asyncio.gather(*(_read_specification(cluster, host) for host in files)))
+    file_name = f"{name}{SECRETS_ENDING}"
     try:
-        described = about(cluster.inventory.cluster, at_utc, views.values(), {host: folders[host] for host in files})
-        facts = write_encrypted(write_archive(described, files, specifications), spool.part(file), recipients)
-        path = await store.store_companion(file, spool.part(file), facts, lambda _: None)
+        description = about(
+            cluster.inventory.cluster, at_utc, facts_by_host.values(), {host: directories[host] for host in files}
+        )
+        file_facts = write_encrypted(
+            write_archive(description, files, specifications), spool.part(file_name), recipients
+        )
+        path = await store.store_companion(file_name, spool.part(file_name), file_facts, lambda _: None)
     finally:
-        spool.discard(file)
-    return Archived(path, facts.size_bytes, {host: len(it) for host, it in files.items()}, failed)
+        spool.discard(file_name)
+    return Archived(path, file_facts.size_bytes, {host: len(host_files) for host, host_files in files.items()}, failed)
 
 
-async def _specification(cluster: Cluster, host: str) -> HostFile | None:
-    """What the vendor's agent on a host prints of the cluster; None without an agent, or if it fails."""
-    asked = cluster.distro.specification(cluster.inventory.host(host))
-    if asked is None:
+async def _read_specification(cluster: Cluster, host: str) -> HostFile | None:
+    """Return the cluster specification that the vendor's agent prints, or None if there is no agent or it fails."""
+    script = cluster.distro.specification(cluster.inventory.host(host))
+    if script is None:
         return None
-    output = await cluster.query(host, asked)
+    output = await cluster.query(host, script)
     if output.exit_code != 0:
-        why = _said(output)[-1:] or [why_silent(output) if output.failure else f"exit {output.exit_code}"]
-        cluster.reporter.note(f"{host}: left out: the agent's specification of the cluster: {why[0]}")
+        fallback = why_silent(output) if output.failure else f"exit {output.exit_code}"
+        reason = (_stderr_lines(output) or [fallback])[-1]
+        cluster.reporter.note(f"{host}: the agent's cluster specification is not archived: {reason}")
         return None
     return HostFile(f"/{host}.specification.yml", Kind.FILE, 0o600, content=output.stdout)
 
 
-async def _read_all(
-    cluster: Cluster, folders: Mapping[str, tuple[str, ...]]
+async def _read_hosts(
+    cluster: Cluster, directories: Mapping[str, tuple[str, ...]]
 ) -> tuple[dict[str, tuple[HostFile, ...]], dict[str, str]]:
-    """The files below these folders by host, and the hosts that gave none, with the reason."""
+    """Read each host's directories. Return the files by host, and the reason for each host that failed."""
     files, failed = dict[str, tuple[HostFile, ...]](), dict[str, str]()
-    answers = await asyncio.gather(*(_read(cluster, host, paths) for host, paths in folders.items()))
-    for host, answer in zip(folders, answers, strict=True):
-        if isinstance(answer, str):
-            failed[host] = answer
+    results = await asyncio.gather(*(_read_host(cluster, host, paths) for host, paths in directories.items()))
+    for host, result in zip(directories, results, strict=True):
+        if isinstance(result, str):
+            failed[host] = result
         else:
-            files[host] = answer
+            files[host] = result
     return files, failed
 
 
-async def _read(cluster: Cluster, host: str, folders: tuple[str, ...]) -> tuple[HostFile, ...] | str:
-    """The files of a master, or the reason why there are none."""
-    output = await cluster.query(host, look("backup/files.sh", {"paths": folders}), BYTES_MAX)
+async def _read_host(cluster: Cluster, host: str, directories: tuple[str, ...]) -> tuple[HostFile, ...] | str:
+    """Return the files in a master's directories, or the reason why they cannot be read."""
+    output = await cluster.query(host, look("backup/files.sh", {"paths": directories}), BYTES_MAX)
     if output.failure is Failure.TOO_LONG:
-        return f"more than {format_size(BYTES_MAX)} below {', '.join(folders)}"
-    said = _said(output)
+        return f"more than {format_size(BYTES_MAX)} below {', '.join(directories)}"
+    stderr_lines = _stderr_lines(output)
     if output.exit_code != 0:
-        return said[-1] if said else why_silent(output)
-    for line in truncate_list(said):
+        return stderr_lines[-1] if stderr_lines else why_silent(output)
+    for line in truncate_list(stderr_lines):
         cluster.reporter.note(f"{host}: {line}")
     try:
         files = read_files(output.stdout)
     except ValueError as error:
         return str(error)
-    return next(faults(files, folders), files)
+    return next(faults(files, directories), files)
 
 
-def _said(output: Output) -> list[str]:
+def _stderr_lines(output: Output) -> list[str]:
     return strip_controls(output.stderr.decode("utf-8", "replace")).strip().splitlines()

@@ -1,4 +1,7 @@
-"""`backup`: takes a snapshot of the member with the highest revision; verifies it on its host and on this laptop."""
+"""The `backup` command: take a snapshot of the member with the highest revision.
+
+The snapshot is verified on its host, and again on the laptop.
+"""
 
 from __future__ import annotations
 
@@ -27,14 +30,19 @@ from orchestrator.etcd.snapshot import SnapshotFacts
 from orchestrator.ports import BackupStore
 
 TAKE = "backup.take"
-"""The step that takes a snapshot on a host; it runs the script of its name."""
+"""The name of the step that takes a snapshot on a host. The step runs the script with the same name."""
 
 
 @dataclass(frozen=True, slots=True)
 class Backup:
-    """The result of a backup. ``failed`` has the masters without a snapshot, with the reason. ``removed`` are the old
-    backups that were deleted. ``compared`` is the comparison of all masters' snapshots, if all were asked. ``secrets``
-    is the archive of the masters' files, if one was wanted."""
+    """The result of a backup.
+
+    Attributes:
+        failed: The reason for each master that provided no snapshot.
+        removed: The names of the old backups that were deleted.
+        comparison: How the masters' snapshots compare, if one was taken on every master.
+        secrets: The archive of the masters' files, if one was requested.
+    """
 
     path: str
     facts: BackupMetadata
@@ -53,10 +61,10 @@ class Backup:
 
 
 @dataclass(frozen=True, slots=True)
-class _Taken:
-    """An intact snapshot in the spool, under the name ``part``."""
+class _SpooledSnapshot:
+    """A verified snapshot of one master, stored in the spool's temporary file ``part``."""
 
-    view: HostFacts
+    host_facts: HostFacts
     part: str
     snapshot: SnapshotFacts
 
@@ -72,118 +80,125 @@ async def back_up(
     packing: Packing,
     with_secrets: bool = False,
 ) -> Backup:
-    """Take a backup of the member with the highest revision. With ``every``, take one of each master, compare them, and
-    keep one of those that agree.
+    """Take and store a backup of the reachable member with the highest revision, even if there is no quorum.
 
-    Without a quorum it is of the member that has the highest revision of those that answer. With ``with_secrets`` the
-    masters' files are stored beside it; if some are missing, no old backup is deleted. Raises RefusedError if no member
-    answers, OrchestratorError if none gives an intact snapshot.
+    With ``all_masters``, take a snapshot on every master, compare them, and store one of those that agree.
+    ``keep_count`` and ``keep_days`` decide which old backups are deleted afterwards. With ``with_secrets``, the
+    masters' files are stored next to the backup; if some of them are missing, no old backup is deleted.
+
+    Raises RefusedError if no member responds, and OrchestratorError if none provides an intact snapshot.
     """
     hosts = cluster.inventory.stopped if with_secrets else cluster.inventory.masters
-    seen, at_utc = await _look(cluster, hosts), cluster.clock.now_utc()
+    observation, at_utc = await _observe_masters(cluster, hosts), cluster.clock.now_utc()
     name = name_of(cluster.inventory.cluster, at_utc)
     parts = {host.name: f"{name}-{host.name}" for host in cluster.inventory.masters}
     try:
-        taken, failed = await _ask_in_turn(cluster, seen, spool, parts, every=every)
-        compared = _compare(cluster, spool, taken) if every else None
-        best = next(it for it in taken if not compared or it.view.host in compared.equal)
-        facts = describe_backup(cluster.inventory.cluster, at_utc, best.view, best.snapshot)
+        snapshots, failed = await _take_snapshots(cluster, observation, spool, parts, every=every)
+        comparison = _compare_snapshots(cluster, spool, snapshots) if every else None
+        best = next(spooled for spooled in snapshots if not comparison or spooled.host_facts.host in comparison.equal)
+        metadata = describe_backup(cluster.inventory.cluster, at_utc, best.host_facts, best.snapshot)
         if packing != Packing():
-            cluster.reporter.note("packing the snapshot")
-            facts = facts.model_copy(update={"packed": pack(spool.part(best.part), packing)})
-        path = await _keep(cluster, store, name, spool, best.part, facts)
+            cluster.reporter.note("compressing or encrypting the snapshot")
+            metadata = metadata.model_copy(update={"packed": pack(spool.part(best.part), packing)})
+        path = await _store_snapshot(cluster, store, name, spool, best.part, metadata)
     finally:
         for part in parts.values():
             spool.discard(part)
     secrets = None
     if with_secrets:
-        secrets = await keep_secrets(cluster, store, spool, seen.views, (name, at_utc), packing.recipients)
-    removed = () if secrets and secrets.failed else await _retire(cluster, store, most, days)
-    return Backup(path, facts, failed, removed, compared, secrets)
+        secrets = await keep_secrets(cluster, store, spool, observation.views, (name, at_utc), packing.recipients)
+    removed = () if secrets and secrets.failed else await _delete_old_backups(cluster, store, most, days)
+    return Backup(path, metadata, failed, removed, comparison, secrets)
 
 
-async def _keep(cluster: Cluster, store: BackupStore, name: str, spool: Spool, part: str, facts: BackupMetadata) -> str:
+async def _store_snapshot(
+    cluster: Cluster, store: BackupStore, name: str, spool: Spool, part: str, metadata: BackupMetadata
+) -> str:
     if store.progress_label:
-        cluster.reporter.note(f"copying it to {store.progress_label}, and verifying the copy")
-    total = facts.file.size_bytes
+        cluster.reporter.note(f"copying the snapshot to {store.progress_label}, and verifying the copy")
+    total = metadata.file.size_bytes
     return await store.store(
-        name, spool.part(part), facts, lambda done: cluster.reporter.transfer_progress(LAPTOP, done, total)
+        name, spool.part(part), metadata, lambda done: cluster.reporter.transfer_progress(LAPTOP, done, total)
     )
 
 
-async def _ask_in_turn(
-    cluster: Cluster, seen: Seen, spool: Spool, parts: Mapping[str, str], *, every: bool
-) -> tuple[list[_Taken], dict[str, str]]:
-    """The intact snapshots (the first one, or all), and the masters that failed, with the reason. Raises
-    OrchestratorError."""
-    run, taken, views = new_run(cluster.clock), list[_Taken](), seen.views
-    failed = {host: f"no answer: {why}" for host, why in seen.reasons.items() if host in parts}
-    for view in members_to_ask(views):
-        alone = "" if view.member.has_quorum else " (there is no quorum: its own state)"
-        cluster.reporter.note(f"taking a snapshot on {view.host}{alone}")
-        part = parts[view.host]
+async def _take_snapshots(
+    cluster: Cluster, observation: Seen, spool: Spool, parts: Mapping[str, str], *, every: bool
+) -> tuple[list[_SpooledSnapshot], dict[str, str]]:
+    """Try the masters one at a time until one provides an intact snapshot, or try all of them with ``every``.
+
+    Return the snapshots, and the reason for each master that failed. Raises OrchestratorError if there is no snapshot.
+    """
+    run, snapshots, facts_by_host = new_run(cluster.clock), list[_SpooledSnapshot](), observation.views
+    failed = {host: f"no answer: {reason}" for host, reason in observation.reasons.items() if host in parts}
+    for facts in members_to_ask(facts_by_host):
+        remark = "" if facts.member.has_quorum else " (there is no quorum: this is the member's local state)"
+        cluster.reporter.note(f"taking a snapshot on {facts.host}{remark}")
+        part = parts[facts.host]
         try:
-            taken.append(_Taken(view, part, await _take(cluster, view, spool, part, run)))
+            snapshots.append(_SpooledSnapshot(facts, part, await _take_snapshot(cluster, facts, spool, part, run)))
         except NoSnapshotError as error:
-            failed[view.host] = str(error)
-            cluster.reporter.note(f"{view.host}: {error}")
+            failed[facts.host] = str(error)
+            cluster.reporter.note(f"{facts.host}: {error}")
         else:
             if not every:
                 break
     if every:
-        asked = {view.host for view in members_to_ask(views)}
-        failed |= {host: "no answer, or no quorum" for host in parts if host not in asked and host not in failed}
-    if taken:
-        return taken, failed
+        tried = {facts.host for facts in members_to_ask(facts_by_host)}
+        failed |= {host: "no answer, or no quorum" for host in parts if host not in tried and host not in failed}
+    if snapshots:
+        return snapshots, failed
     reasons = [f"{host}: {reason}" for host, reason in failed.items()]
-    why = "; ".join(reasons if members_to_ask(views) else ("no member answers", *reasons))
-    kind = OrchestratorError if members_to_ask(views) else RefusedError
-    raise kind(f"backup failed: {why}", suggest_command("check"))
+    if members_to_ask(facts_by_host):
+        raise OrchestratorError(f"backup failed: {'; '.join(reasons)}", suggest_command("check"))
+    raise RefusedError(f"backup failed: {'; '.join(('no member answers', *reasons))}", suggest_command("check"))
 
 
-def _compare(cluster: Cluster, spool: Spool, taken: list[_Taken]) -> SameContent:
-    """Compare the files: reads each once more, at the revision that all have."""
-    common = common_of([it.snapshot for it in taken])
+def _compare_snapshots(cluster: Cluster, spool: Spool, snapshots: list[_SpooledSnapshot]) -> SameContent:
+    """Compare the snapshots by their HashKV at a revision that all of them contain. This reads each file again."""
+    common = common_of([spooled.snapshot for spooled in snapshots])
     contents = []
-    for it in taken:
-        found = None
+    for spooled in snapshots:
+        facts, hash_kv = spooled.host_facts, None
         if common:
-            cluster.reporter.note(
-                f"computing the HashKV of the snapshot of {it.view.host} at revision {common.revision}"
-            )
-            database = open_snapshot(spool.part(it.part)).database
-            found = keyspace.hash_kv_at(database, common.revision, common.compacted_revision)
-        contents.append(Content(it.view.host, it.view.member.cluster_id, found))
+            cluster.reporter.note(f"computing the HashKV of the snapshot of {facts.host} at revision {common.revision}")
+            database = open_snapshot(spool.part(spooled.part)).database
+            hash_kv = keyspace.hash_kv_at(database, common.revision, common.compacted_revision)
+        contents.append(Content(facts.host, facts.member.cluster_id, hash_kv))
     return compare(contents, common, [host.name for host in cluster.inventory.masters])
 
 
-async def _look(cluster: Cluster, hosts: Iterable[Host]) -> Seen:
-    """What the masters say; a silent one does not prevent a backup. Raises LockedError during a run."""
+async def _observe_masters(cluster: Cluster, hosts: Iterable[Host]) -> Seen:
+    """Gather facts from the masters. An unreachable one does not prevent a backup. Raises LockedError during a run."""
     masters = {host.name for host in hosts}
-    answering = masters & cluster.remotes.keys()
-    cluster.reporter.note(f"checking {len(answering)} of {len(masters)} masters")
-    seen = await cluster.observe(masters, all_must_answer=False)
-    refusals.refuse_claimed(seen)
-    refusals.refuse_ambiguous(seen)
-    for fault in (fault for view in seen.views.values() for fault in view.faults if fault.name == "second-etcd"):
+    connected = masters & cluster.remotes.keys()
+    cluster.reporter.note(f"checking {len(connected)} of {len(masters)} masters")
+    observation = await cluster.observe(masters, all_must_answer=False)
+    refusals.refuse_claimed(observation)
+    refusals.refuse_ambiguous(observation)
+    for fault in (
+        fault for facts in observation.views.values() for fault in facts.faults if fault.name == "second-etcd"
+    ):
         cluster.reporter.note(f"{fault.host}: {fault.what}")
-    return seen
+    return observation
 
 
-async def _take(cluster: Cluster, view: HostFacts, spool: Spool, name: str, run: str) -> SnapshotFacts:
-    """Take one snapshot into the spool's part, and return its facts. Raises NoSnapshotError."""
-    take = cluster.distro.take_snapshot(cluster.inventory.host(view.host), view)
-    async with made_on(cluster, view, run) as making:
-        await making.act(TAKE, take.model_copy(update={"file": script_of(TAKE)}))
-        return await making.bring(spool, name)
+async def _take_snapshot(cluster: Cluster, facts: HostFacts, spool: Spool, name: str, run: str) -> SnapshotFacts:
+    """Take one snapshot into the spool's temporary file ``name``, and return its facts. Raises NoSnapshotError."""
+    script = cluster.distro.take_snapshot(cluster.inventory.host(facts.host), facts)
+    async with made_on(cluster, facts, run) as job:
+        await job.act(TAKE, script.model_copy(update={"file": script_of(TAKE)}))
+        return await job.bring(spool, name)
 
 
-async def _retire(cluster: Cluster, store: BackupStore, most: int | None, days: float | None) -> tuple[str, ...]:
-    if most is None and days is None:
+async def _delete_old_backups(
+    cluster: Cluster, store: BackupStore, keep_count: int | None, keep_days: float | None
+) -> tuple[str, ...]:
+    if keep_count is None and keep_days is None:
         return ()
-    found = await store.list_backups(cluster.inventory.cluster)
-    gone = to_remove(found, most=most, days=days, now_s=cluster.clock.time())
-    for it in found:
-        if it.name in gone:
-            await store.remove(it.file)
-    return gone
+    backups = await store.list_backups(cluster.inventory.cluster)
+    expired = to_remove(backups, most=keep_count, days=keep_days, now_s=cluster.clock.time())
+    for backup in backups:
+        if backup.name in expired:
+            await store.remove(backup.file)
+    return expired

@@ -1,5 +1,7 @@
-"""One cluster of a fleet: what its own command does, as one result. The task and the result are JSON, so that any
-process can do it."""
+"""Run one fleet action on one cluster, and summarize the outcome as one result.
+
+The task and the result are JSON, so that any process or machine can run the task.
+"""
 
 from __future__ import annotations
 
@@ -32,68 +34,73 @@ if TYPE_CHECKING:
     from orchestrator.app.session.cluster import Cluster
 
 
-def do_task(text: str) -> str:
-    """Do a task, and return its result. A failure is a result, too."""
-    task = ClusterTask.model_validate_json(text)
-    began_s, name = time.monotonic(), Path(task.inventory).name
+def do_task(task_json: str) -> str:
+    """Run a task that is given as JSON, and return its result as JSON. A failure is also returned as a result."""
+    task = ClusterTask.model_validate_json(task_json)
+    started_s, name = time.monotonic(), Path(task.inventory).name
     try:
         inventory = load_inventory(Path(task.inventory))
         name = inventory.cluster
-        found = action_of(task.action)(inventory, task)
+        outcome = action_of(task.action)(inventory, task)
     except OrchestratorError as error:
-        found = Found(error.message, error=error)
-    following = found.error.next_step if found.error else None
+        outcome = Found(error.message, error=error)
+    next_step = outcome.error.next_step if outcome.error else None
     return ClusterResult(
         cluster=name,
         inventory=task.inventory,
-        verdict=verdict_of(found.error.exit_code if found.error else 0),
-        what=found.what,
-        age_s=None if found.taken_at_s is None else max(0, int(time.time() - found.taken_at_s)),
-        took_s=round(time.monotonic() - began_s, 3),
-        exit_code=found.error.exit_code if found.error else 0,
-        next=following.line(task.inventory) if following and following.kind != "again" else "",
+        verdict=verdict_of(outcome.error.exit_code if outcome.error else 0),
+        what=outcome.what,
+        age_s=None if outcome.taken_at_s is None else max(0, int(time.time() - outcome.taken_at_s)),
+        took_s=round(time.monotonic() - started_s, 3),
+        exit_code=outcome.error.exit_code if outcome.error else 0,
+        next=next_step.line(task.inventory) if next_step and next_step.kind != "again" else "",
     ).model_dump_json()
 
 
 def _verify(inventory: Inventory, task: ClusterTask) -> Found:
-    with _brought(inventory, task.policy) as (source, backup):
-        found = verify_file(source, QuietReporter())
-    lines = (f"{source.address}: {verification_lines(found)[0][1]}", *found.damages[:1])
-    what = "; ".join(lines)
-    error = other_file(backup, source.address, found.sha256) if found.is_whole else RefusedError(what)
-    return Found(error.message if error else what, backup.taken_at_s, error)
+    with _fetch_newest_backup(inventory, task.policy) as (source, backup):
+        verification = verify_file(source, QuietReporter())
+    lines = (f"{source.address}: {verification_lines(verification)[0][1]}", *verification.damages[:1])
+    summary = "; ".join(lines)
+    error = other_file(backup, source.address, verification.sha256) if verification.is_whole else RefusedError(summary)
+    return Found(error.message if error else summary, backup.taken_at_s, error)
 
 
 def _rehearse(inventory: Inventory, task: ClusterTask) -> Found:
-    with _brought(inventory, task.policy) as (source, backup):
-        found = rehearse(source, Path(task.etcd) if task.etcd else None, QuietReporter())
-    what = f"{source.address}: {next(rehearsal_lines(found))[1]}"
-    error = other_file(backup, source.address, found.snapshot.sha256) if found.is_good else RefusedError(what)
-    return Found(error.message if error else what, backup.taken_at_s, error)
+    with _fetch_newest_backup(inventory, task.policy) as (source, backup):
+        rehearsal = rehearse(source, Path(task.etcd) if task.etcd else None, QuietReporter())
+    summary = f"{source.address}: {next(rehearsal_lines(rehearsal))[1]}"
+    error = (
+        other_file(backup, source.address, rehearsal.snapshot.sha256) if rehearsal.is_good else RefusedError(summary)
+    )
+    return Found(error.message if error else summary, backup.taken_at_s, error)
 
 
 @contextmanager
-def _brought(inventory: Inventory, policy: BackupPolicy) -> Iterator[tuple[Located, StoredBackup]]:
-    """The newest backup of a cluster, on this laptop for now. Logs in only if a master has it."""
+def _fetch_newest_backup(inventory: Inventory, policy: BackupPolicy) -> Iterator[tuple[Located, StoredBackup]]:
+    """Make a cluster's newest backup temporarily readable on this machine.
 
-    async def bring(cluster: Cluster | None) -> tuple[Located, StoredBackup]:
+    This connects to the cluster only if the backup is stored on a master.
+    """
+
+    async def download(cluster: Cluster | None) -> tuple[Located, StoredBackup]:
         location, backup = await newest(inventory, policy, cluster)
-        spool = held.enter_context(private_spool_for(location))
+        spool = stack.enter_context(private_spool_for(location))
         try:
             return await fetch(location, spool, QuietReporter(), cluster), backup
         except UsageError as error:  # a wrong key and a damaged file look the same: only the sha256 tells them apart
-            if damaged := other_packed_file(backup, str(location), await _sha256(location, cluster)):
-                raise damaged from error
+            if damage_error := other_packed_file(backup, str(location), await _sha256(location, cluster)):
+                raise damage_error from error
             raise
 
-    async def bring_from_master() -> tuple[Located, StoredBackup]:
+    async def download_from_master() -> tuple[Located, StoredBackup]:
         from orchestrator.app.session.cluster import open_cluster
 
         async with open_cluster(inventory, QuietReporter()) as cluster:
-            return await bring(cluster)
+            return await download(cluster)
 
-    with ExitStack() as held:
-        yield asyncio.run(bring(None) if policy.backups else bring_from_master())
+    with ExitStack() as stack:
+        yield asyncio.run(download(None) if policy.backups else download_from_master())
 
 
 async def _sha256(location: Location, cluster: Cluster | None) -> str:
@@ -105,7 +112,10 @@ async def _sha256(location: Location, cluster: Cluster | None) -> str:
 
 
 def action_of(name: FleetAction) -> Action:
-    """The work of an action. Loads what it needs, so that a process and its copies do it once."""
+    """Return the function that implements an action.
+
+    This imports the modules that the action needs. Call it before forking, so that they are imported only once.
+    """
     if name == "verify":
         return _verify
     if name == "rehearse":

@@ -1,4 +1,4 @@
-"""`fleet`: does the same with many clusters, in several processes or on several machines."""
+"""The `fleet` command: run one action on many clusters, in several processes or on several machines."""
 
 from __future__ import annotations
 
@@ -23,48 +23,53 @@ if TYPE_CHECKING:
     from orchestrator.adapters.fleet.dask_workers import DaskWorkers
 
 HOSTS_AT_ONCE = 16
-"""Clusters whose hosts are asked at the same time: they mostly wait."""
+"""How many clusters are queried over SSH at once. This may exceed the CPU count, because such tasks mostly wait."""
 
 
 def tasks_of(
     action: FleetAction, clusters: Iterable[FleetCluster], etcd: Path | None, elsewhere: Path | None = None
 ) -> tuple[ClusterTask, ...]:
-    """A task for each cluster. ``etcd`` is the folder of etcd's programs, for a rehearsal.
+    """Return one task for each cluster.
 
-    ``elsewhere`` is the fleet's folder if other machines do the tasks: they have a copy of it, at another place.
+    ``etcd`` is the directory with etcd's binaries, for a rehearsal. If other machines run the tasks,
+    ``fleet_directory`` is the directory of the fleet file. Those machines keep their copy of it in another location,
+    so paths inside it are made relative.
     """
 
-    def path(name: str) -> str:
-        is_copied = elsewhere and Path(name).is_relative_to(elsewhere.absolute())
-        return str(Path(name).relative_to(elsewhere.absolute())) if elsewhere and is_copied else name
+    def task_path(name: str) -> str:
+        if elsewhere and Path(name).is_relative_to(elsewhere.absolute()):
+            return str(Path(name).relative_to(elsewhere.absolute()))
+        return name
 
     return tuple(
         ClusterTask(
             action=action,
-            inventory=path(it.inventory),
-            policy=it.policy.model_copy(update={"backups": it.policy.backups and path(it.policy.backups)}),
-            zone=it.zone,
-            etcd=path(str(etcd.absolute())) if etcd else "",
+            inventory=task_path(cluster.inventory),
+            policy=cluster.policy.model_copy(
+                update={"backups": cluster.policy.backups and task_path(cluster.policy.backups)}
+            ),
+            zone=cluster.zone,
+            etcd=task_path(str(etcd.absolute())) if etcd else "",
         )
-        for it in clusters
+        for cluster in clusters
     )
 
 
 def local_processes(action: FleetAction) -> LocalProcesses:
-    """Processes of this machine."""
-    action_of(action)  # before this process is copied
+    """Return an executor that runs tasks in processes on this machine."""
+    action_of(action)  # import the action's modules once, before this process forks
     return LocalProcesses(do_task)
 
 
 def dask_workers(address: str) -> DaskWorkers:
-    """Other machines. Raises UsageError."""
-    scheme, _, where = address.rpartition("://")
+    """Return an executor that runs tasks on the workers of the Dask scheduler at ``address``. Raises UsageError."""
+    scheme, _, endpoint = address.rpartition("://")
     if scheme != "tls":
         raise UsageError(
-            f"{address} is not encrypted: whoever is on that network could command the workers",
-            suggest_retry("--scheduler", f"tls://{where}"),
+            f"{address} is not encrypted: anyone on that network could send commands to the workers",
+            suggest_retry("--scheduler", f"tls://{endpoint}"),
         )
-    if not where.rpartition(":")[2].isdecimal():
+    if not endpoint.rpartition(":")[2].isdecimal():
         raise UsageError(f"{address} has no port (expected for example tls://10.0.0.5:8786)")
     try:
         from orchestrator.adapters.fleet.dask_workers import DaskWorkers
@@ -78,34 +83,35 @@ def dask_workers(address: str) -> DaskWorkers:
 
 async def run_tasks(
     tasks: Sequence[ClusterTask],
-    opening: AbstractAsyncContextManager[Executor],
+    executor_context: AbstractAsyncContextManager[Executor],
     jobs: int,
     limit_s: float,
     reporter: Reporter,
 ) -> list[ClusterResult]:
-    """Do all tasks, at most ``jobs`` at the same time. Whatever happens to one cluster is its result."""
+    """Run all tasks, at most ``jobs`` at a time. One cluster's failure becomes its result and stops no other task."""
     slots, done = asyncio.Semaphore(jobs), 0
 
-    async def work(task: ClusterTask) -> ClusterResult:
+    async def run_one(task: ClusterTask) -> ClusterResult:
         nonlocal done
         async with slots:
-            result = await result_of(place, task, limit_s)
+            result = await result_of(executor, task, limit_s)
         done += 1
         reporter.note(f"{done}/{len(tasks)} {result.cluster}: {result.verdict}")
         return result
 
-    async with opening as place, asyncio.TaskGroup() as group:
-        found = [group.create_task(work(task)) for task in tasks]
-    return [it.result() for it in found]
+    async with executor_context as executor, asyncio.TaskGroup() as group:
+        futures = [group.create_task(run_one(task)) for task in tasks]
+    return [future.result() for future in futures]
 
 
-async def result_of(place: Executor, task: ClusterTask, limit_s: float) -> ClusterResult:
-    """The result of a task, whatever happens to it."""
+async def result_of(executor: Executor, task: ClusterTask, limit_s: float) -> ClusterResult:
+    """Run one task and return its result. A timeout, a lost task or an invalid response becomes a failed result."""
     try:
-        result = ClusterResult.model_validate_json(await place.run_task(task.model_dump_json(), limit_s, task.zone))
-        return result if place.is_local else result.model_copy(update={"next": ""})  # nobody else's commands
+        result = ClusterResult.model_validate_json(await executor.run_task(task.model_dump_json(), limit_s, task.zone))
+        # Never suggest to the operator a command that another machine has supplied.
+        return result if executor.is_local else result.model_copy(update={"next": ""})
     except ValueError:
-        error = OrchestratorError("a Dask worker has answered something else than a result: is its version the same?")
+        error = OrchestratorError("a Dask worker returned an invalid result: check that it runs the same version")
     except TimeoutError:
         error = UnreachableError(f"no answer within {format_duration(limit_s)}")
     except TaskLostError as lost:
@@ -120,19 +126,22 @@ async def result_of(place: Executor, task: ClusterTask, limit_s: float) -> Clust
 
 
 def jobs_for(action: FleetAction) -> int:
-    """How many clusters at once: as many as there are processors if each reads a snapshot."""
-    processors = os.cpu_count() or 1
-    return processors if action in ("verify", "rehearse") else max(processors, HOSTS_AT_ONCE)
+    """Return how many clusters to process at once by default: one per CPU if the action reads snapshots."""
+    cpu_count = os.cpu_count() or 1
+    return cpu_count if action in ("verify", "rehearse") else max(cpu_count, HOSTS_AT_ONCE)
 
 
 def error_of(results: Sequence[ClusterResult]) -> OrchestratorError | None:
-    """What to raise if a cluster is not good: with the highest exit code, and the next command for that cluster."""
-    bad = [it for it in results if it.verdict is not Verdict.GOOD]
-    if not bad:
+    """Return the error to raise if any cluster's verdict is not good, or else None.
+
+    The error takes its exit code and its suggested command from the cluster with the highest exit code.
+    """
+    failures = [result for result in results if result.verdict is not Verdict.GOOD]
+    if not failures:
         return None
-    worst = max(bad, key=lambda it: it.exit_code)
-    following = suggest_external(*shlex.split(worst.next)) if worst.next else None
-    names = join_names([it.cluster for it in bad])
-    error = OrchestratorError(f"not good: {names} ({len(bad)} of {pluralize(len(results), 'cluster')})", following)
+    worst = max(failures, key=lambda result: result.exit_code)
+    next_step = suggest_external(*shlex.split(worst.next)) if worst.next else None
+    names = join_names([result.cluster for result in failures])
+    error = OrchestratorError(f"not good: {names} ({len(failures)} of {pluralize(len(results), 'cluster')})", next_step)
     error.exit_code = worst.exit_code
     return error

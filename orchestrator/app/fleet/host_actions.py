@@ -1,4 +1,7 @@
-"""What `fleet` asks the hosts of one cluster. Loaded only for that: to log in needs large libraries."""
+"""The fleet actions that connect to a cluster's hosts.
+
+This module is imported only when one of them runs, because the SSH libraries are slow to load.
+"""
 
 from __future__ import annotations
 
@@ -24,38 +27,38 @@ from orchestrator.core.text import format_duration, format_size
 from orchestrator.errors import HaltedError, RefusedError, UsageError, suggest_command
 
 
-def _asking(ask: Callable[[Cluster, BackupPolicy], Awaitable[Found]]) -> Action:
-    """An action that logs in to the hosts."""
+def _with_connection(operation: Callable[[Cluster, BackupPolicy], Awaitable[Found]]) -> Action:
+    """Return an action that connects to the cluster's hosts and then calls ``operation``."""
 
-    async def work(inventory: Inventory, policy: BackupPolicy) -> Found:
+    async def connect_and_run(inventory: Inventory, policy: BackupPolicy) -> Found:
         async with open_cluster(inventory, QuietReporter()) as cluster:
-            return await ask(cluster, policy)
+            return await operation(cluster, policy)
 
-    return lambda inventory, task: asyncio.run(work(inventory, task.policy))
+    return lambda inventory, task: asyncio.run(connect_and_run(inventory, task.policy))
 
 
 async def _check(cluster: Cluster, _: BackupPolicy) -> Found:
-    checked = await checking.check(cluster, None, frozenset(), all_must_answer=False)
-    checked.refuse(cluster.inventory)
-    return Found(findings_footer(checked.findings, tuple(checked.seen.views)))
+    preflight = await checking.check(cluster, None, frozenset(), all_must_answer=False)
+    preflight.refuse(cluster.inventory)
+    return Found(findings_footer(preflight.findings, tuple(preflight.seen.views)))
 
 
 async def _back_up(cluster: Cluster, policy: BackupPolicy) -> Found:
     if not policy.backups:
-        raise UsageError(f"the fleet file says nothing about where to store backups of {cluster.inventory.cluster}")
+        raise UsageError(f"the fleet file does not specify where to store backups of {cluster.inventory.cluster}")
     packing = packing_of(policy.compress or "", policy.encrypt_to)
-    opened = open_store(parse_destination(policy.backups), private=bool(policy.encrypt_to))
-    async with opened as (store, spool):
-        made = await back_up(cluster, store, spool, every=False, most=policy.keep, days=None, packing=packing)
-    return Found(f"{made.path}, {format_size(made.facts.file.size_bytes)}", cluster.clock.time())
+    store_context = open_store(parse_destination(policy.backups), private=bool(policy.encrypt_to))
+    async with store_context as (store, spool):
+        backup = await back_up(cluster, store, spool, every=False, most=policy.keep, days=None, packing=packing)
+    return Found(f"{backup.path}, {format_size(backup.facts.file.size_bytes)}", cluster.clock.time())
 
 
 async def _status(cluster: Cluster, policy: BackupPolicy) -> Found:
     cluster.refuse_silent_masters()
     if state := await history.open_run(cluster, None):
         plan, now_s = await state.plan(cluster), cluster.clock.time()
-        found = outlook(plan, state.records, state.claims, state.undone_by, outage(plan, state.events), now_s)
-        raise HaltedError(f"run {state.run}: {found.sentence}", suggest_command("status"))
+        assessment = outlook(plan, state.records, state.claims, state.undone_by, outage(plan, state.events), now_s)
+        raise HaltedError(f"run {state.run}: {assessment.sentence}", suggest_command("status"))
     _, backup = await newest(cluster.inventory, policy, cluster)
     if cluster.clock.time() - backup.taken_at_s > policy.max_age:
         error = RefusedError(f"the newest good backup is older than {format_duration(policy.max_age)}: {backup.file}")
@@ -64,7 +67,7 @@ async def _status(cluster: Cluster, policy: BackupPolicy) -> Found:
 
 
 ACTIONS: Mapping[FleetAction, Action] = {
-    "check": _asking(_check),
-    "backup": _asking(_back_up),
-    "status": _asking(_status),
+    "check": _with_connection(_check),
+    "backup": _with_connection(_back_up),
+    "status": _with_connection(_status),
 }

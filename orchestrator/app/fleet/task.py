@@ -1,4 +1,4 @@
-"""What all actions of `fleet` share: the task, what it finds, and the backup that it is about."""
+"""What all fleet actions share: the task, its outcome, and the search for a cluster's newest backup."""
 
 from __future__ import annotations
 
@@ -21,8 +21,13 @@ if TYPE_CHECKING:
 
 
 class ClusterTask(Frozen):
-    """What to do with one cluster. ``etcd`` is the folder of etcd's programs for a rehearsal; empty for the PATH.
-    ``zone`` is what a worker on another machine must have. Nothing in a task is secret."""
+    """An action to run on one cluster. A task contains no secrets.
+
+    Attributes:
+        inventory: The path of the cluster's inventory.
+        zone: The zone that a Dask worker must belong to in order to run the task.
+        etcd: The directory with etcd's binaries, for a rehearsal. If it is empty, they are looked up in the PATH.
+    """
 
     action: FleetAction
     inventory: str
@@ -33,7 +38,13 @@ class ClusterTask(Frozen):
 
 @dataclass(frozen=True, slots=True)
 class Found:
-    """What to tell of a cluster. ``taken_at_s`` is the time of its backup, ``error`` what is wrong."""
+    """The outcome of a fleet action on one cluster.
+
+    Attributes:
+        summary: The line to show for the cluster.
+        taken_at_s: When the backup that the action concerns was taken, if there is one.
+        error: The problem that the action found, if any.
+    """
 
     what: str
     taken_at_s: float | None = None
@@ -46,8 +57,11 @@ Action = Callable[[Inventory, ClusterTask], Found]
 async def newest(
     inventory: Inventory, policy: BackupPolicy, cluster: Cluster | None = None
 ) -> tuple[Location, StoredBackup]:
-    """The newest backup of a cluster; ``cluster`` is for one that a master has. Raises OrchestratorError, also if it is
-    incomplete."""
+    """Return the location and the description of a cluster's newest backup.
+
+    ``cluster`` is needed only if the backups are stored on the masters. Raises OrchestratorError if there is no backup
+    or the newest one is incomplete.
+    """
     if policy.backups:
         return await newest_at(parse_location(policy.backups), inventory.cluster, pick=strict_newest_of)
     assert cluster is not None

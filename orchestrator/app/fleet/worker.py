@@ -1,4 +1,4 @@
-"""`python -m orchestrator.app.fleet.worker`: does tasks from another machine, and prints the result of each."""
+"""The subprocess that runs fleet tasks on a Dask worker: `python -m orchestrator.app.fleet.worker`."""
 
 from __future__ import annotations
 
@@ -15,13 +15,16 @@ from orchestrator.app.fleet.task import ClusterTask
 
 
 async def serve() -> None:
-    """Read lines `SECONDS TASK`, one after the other. Paths in a task begin in this folder."""
-    async with LocalProcesses(do_task) as place:
-        for line in sys.stdin:  # nothing else waits in this loop
-            limit_s, _, text = line.partition(" ")
-            task = ClusterTask.model_validate_json(text)
-            action_of(task.action)  # before this process is copied
-            result = await result_of(place, task, float(limit_s))
+    """Run the tasks on standard input one at a time, and print the result of each as JSON.
+
+    Each input line is `TIMEOUT_SECONDS TASK_JSON`. Paths in a task are relative to the working directory.
+    """
+    async with LocalProcesses(do_task) as executor:
+        for line in sys.stdin:  # blocking is harmless: nothing else runs on this event loop
+            limit_s, _, task_json = line.partition(" ")
+            task = ClusterTask.model_validate_json(task_json)
+            action_of(task.action)  # import the action's modules once, before this process forks
+            result = await result_of(executor, task, float(limit_s))
             print(result.model_dump_json(), flush=True)
 
 

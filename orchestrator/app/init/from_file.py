@@ -1,4 +1,4 @@
-"""`init --from`: an inventory from the file of another tool."""
+"""The `init --from` command: draft an inventory from an Ansible inventory, a kubeconfig or Terraform output."""
 
 from __future__ import annotations
 
@@ -20,32 +20,34 @@ from orchestrator.errors import UnreachableError, UsageError, suggest_external
 
 
 async def read_described(path: Path, name: str) -> tuple[Draft, tuple[str, ...]]:
-    """Return a draft of our inventory, and what the file does not say. A kubeconfig's API server is asked for its
-    Nodes. Raises UsageError, UnreachableError."""
+    """Draft an inventory from another tool's file. Return the draft, and hints about settings that the file lacks.
+
+    For a kubeconfig, the hosts are the Nodes that its API server lists. Raises UsageError or UnreachableError.
+    """
     text, document, kind = recognise(path)
     match kind:
         case Kind.ANSIBLE:
             return read_ansible(path, text, name, ask_ansible=True)
         case Kind.KUBECONFIG:
-            return await _ask_api(path, name), ("how to log in: set `user` under `defaults` if ssh needs it",)
+            return await _draft_from_api(path, name), ("how to log in: set `user` under `defaults` if ssh needs it",)
         case Kind.TERRAFORM:
             draft = draft_of_terraform(cast(Mapping[str, Any], document.data), name, USUAL)
             return with_full_paths(draft, path.parent), ()
         case _ if document.data is None and document.faults:
             raise faults_error(str(path), document.faults)
         case _:
-            known = "an Ansible inventory, a kubeconfig, or the JSON of `ansible-inventory` or `terraform output`"
-            raise UsageError(f"{path} names no hosts (expected {known})", suggest_external("ls", "-l", str(path)))
+            formats = "an Ansible inventory, a kubeconfig, or the JSON of `ansible-inventory` or `terraform output`"
+            raise UsageError(f"{path} names no hosts (expected {formats})", suggest_external("ls", "-l", str(path)))
 
 
-async def _ask_api(kubeconfig: Path, name: str) -> Draft:
+async def _draft_from_api(kubeconfig: Path, name: str) -> Draft:
     with Kubectl(kubeconfig) as api:
-        (answer,) = await api.send_requests([ApiRequest("GET", "/api/v1/nodes")])
-        if not answer.is_good:
+        (response,) = await api.send_requests([ApiRequest("GET", "/api/v1/nodes")])
+        if not response.is_good:
             raise UnreachableError(
-                f"the API server {api.server} does not list its Nodes: {answer.status or 'no answer'}"
+                f"the API server {api.server} does not list its Nodes: {response.status or 'no answer'}"
             )
-        nodes = answer.body["items"]
+        nodes = response.body["items"]
         distribution, guess = guess_from_labels(
             label for node in nodes for label in node["metadata"].get("labels") or ()
         )

@@ -1,4 +1,4 @@
-"""`init`: an inventory from what one master knows of its cluster."""
+"""The `init` command: discover a cluster through one of its masters, and draft its inventory."""
 
 from __future__ import annotations
 
@@ -35,18 +35,18 @@ from orchestrator.etcd.members import AnswerError
 from orchestrator.kubernetes.nodes import Node, NodesReader
 from orchestrator.ports import Reporter
 
-_ALONE = (
-    "whether there are more masters: on a new disk, etcd forgets the others; if there are, ask another one, or name a "
-    "backup with --snapshot"
+_SINGLE_MASTER_HINT = (
+    "whether there are more masters: on a new disk, etcd forgets the others; if there are more, run init against "
+    "another one, or pass a backup with --snapshot"
 )
 
 Confirm = Callable[[Mapping[str, str]], Awaitable[bool]]
-"""Asks the operator whether these host keys are right: fingerprints by host."""
+"""A callback that shows the operator a host key fingerprint for each host, and returns whether they are accepted."""
 
 
 @dataclass(frozen=True, slots=True)
 class Backup:
-    """What a snapshot says of the cluster that it was taken from."""
+    """The etcd members and Kubernetes Nodes that a snapshot records."""
 
     members: Members
     nodes: tuple[Node, ...]
@@ -54,7 +54,13 @@ class Backup:
 
 @dataclass(frozen=True, slots=True)
 class Found:
-    """A draft, why hosts of it cannot be reached yet, and what could not be found out."""
+    """The result of discovering a cluster.
+
+    Attributes:
+        draft: The draft of the inventory.
+        unreachable: The reason for each host of the draft that cannot be reached yet.
+        unknown: A description of each thing that could not be determined.
+    """
 
     draft: Draft
     silent: Mapping[str, str] = field(default_factory=dict)
@@ -62,32 +68,39 @@ class Found:
 
 
 async def read_backup(snapshot: str, reporter: Reporter) -> Backup:
-    """Read members and Nodes from a snapshot, wherever it is. Raises OrchestratorError."""
+    """Read the members and Nodes from a local or remote snapshot. Raises OrchestratorError."""
     reader = NodesReader()
     async with located(parse_location(snapshot), reporter) as source:
         reporter.note(f"reading {source.address}")
-        found = open_snapshot(source.path, reader, allow_unhashed=True)
-    return Backup({member_key(it.name, it.peer_urls): it.peer_urls for it in found.facts.members}, tuple(reader.nodes))
+        opened = open_snapshot(source.path, reader, allow_unhashed=True)
+    return Backup(
+        {member_key(member.name, member.peer_urls): member.peer_urls for member in opened.facts.members},
+        tuple(reader.nodes),
+    )
 
 
 async def find_cluster(
     login: Login, key: str, name: str, backup: Backup | None, confirm: Confirm, reporter: Reporter
 ) -> Found:
-    """Ask one master for its cluster, then log in to every host once. ``confirm`` is asked about new host keys.
+    """Discover a cluster through one master, and then test the login on each of its hosts.
 
-    Raises OrchestratorError if the master cannot be reached, or is none.
+    ``confirm`` is called for unknown host keys. Raises OrchestratorError if the first host is unreachable or is not a
+    master.
     """
     first = DraftHost(name_for(login.address), login.address)
     seed = Draft("cluster", "kubeadm", login, key, masters=(first,))
-    async with _opened(seed, confirm, reporter) as (cluster, seed):
+    async with _connect(seed, confirm, reporter) as (cluster, seed):
         refuse_silent(cluster.opened.failures, "", suggest_retry())
-        distribution, view = await _recognise(cluster, seed)
-        nodes, unknown = await _nodes(cluster, view) if backup is None else (backup.nodes, ())
-        members = backup.members if backup else members_of(view)
-        hosts = hosts_of(view, login.address, members, nodes)
+        distribution, facts = await _detect_distribution(cluster, seed)
+        nodes, unknown = await _list_nodes(cluster, facts) if backup is None else (backup.nodes, ())
+        members = backup.members if backup else members_of(facts)
+        hosts = hosts_of(facts, login.address, members, nodes)
     unknown += never_started(members)
-    confirmed = seed.masters[0].host_key
-    masters = tuple(replace(it, host_key=confirmed) if it.address == login.address else it for it in hosts.masters)
+    confirmed_key = seed.masters[0].host_key
+    masters = tuple(
+        replace(master, host_key=confirmed_key) if master.address == login.address else master
+        for master in hosts.masters
+    )
     draft = replace(
         seed,
         cluster=name or cluster_name(masters),
@@ -95,76 +108,86 @@ async def find_cluster(
         masters=masters,
         api_servers=hosts.api_servers,
         workers=hosts.workers,
-        etcd=etcd_is(distribution, view),
+        etcd=etcd_is(distribution, facts),
     )
-    async with _opened(draft, confirm, reporter) as (cluster, draft):
-        silent = {host: why_silent(output) for host, output in cluster.opened.failures.items()}
-    return Found(draft, silent, (*unknown, _ALONE) if len(masters) == 1 and backup is None else unknown)
+    async with _connect(draft, confirm, reporter) as (cluster, draft):
+        unreachable = {host: why_silent(output) for host, output in cluster.opened.failures.items()}
+    return Found(
+        draft, unreachable, (*unknown, _SINGLE_MASTER_HINT) if len(masters) == 1 and backup is None else unknown
+    )
 
 
 @asynccontextmanager
-async def _opened(draft: Draft, confirm: Confirm, reporter: Reporter) -> AsyncIterator[tuple[Cluster, Draft]]:
-    """Log in to the hosts of a draft. If some show keys that nobody knows, ask once, and log in to them again."""
+async def _connect(draft: Draft, confirm: Confirm, reporter: Reporter) -> AsyncIterator[tuple[Cluster, Draft]]:
+    """Connect to the hosts of a draft, and yield the cluster and the draft.
+
+    If some host keys are unknown, ask the operator once. If they are accepted, add them to the draft and reconnect.
+    """
     async with open_cluster(inventory_of(draft), reporter) as cluster:
-        new = {
+        new_keys = {
             host: cluster.host_key(host)
             for host, output in cluster.opened.failures.items()
             if output.failure is Failure.HOST_KEY and cluster.host_key(host)
         }
         addresses = {host.name: host.address for host in cluster.inventory.hosts}
-        if not new or not await confirm({f"{host} ({addresses[host]})": key for host, key in new.items()}):
+        if not new_keys or not await confirm({f"{host} ({addresses[host]})": key for host, key in new_keys.items()}):
             yield cluster, draft
             return
-    draft = draft.with_host_keys(new)
+    draft = draft.with_host_keys(new_keys)
     async with open_cluster(inventory_of(draft), reporter) as cluster:
         yield cluster, draft
 
 
 def inventory_of(draft: Draft) -> Inventory:
-    """The inventory that the draft's file will be read as. Raises UsageError with its faults."""
+    """Load a draft as an inventory, just as its file would be loaded. Raises UsageError if the draft is invalid."""
     return load_draft(draft, "these hosts")
 
 
-async def _recognise(cluster: Cluster, seed: Draft) -> tuple[str, HostFacts]:
-    """The distribution of the only master, and its view."""
+async def _detect_distribution(cluster: Cluster, seed: Draft) -> tuple[str, HostFacts]:
+    """Return the distribution of the draft's only master, and the master's facts."""
 
-    async def view_as(distribution: str) -> HostFacts:
+    async def observe_as(distribution: str) -> HostFacts:
         inventory = inventory_of(replace(seed, distribution=distribution))
-        seen = await observe(inventory, cluster.opened, DISTROS[distribution], cluster.scripts, cluster.clock)
-        seen.refuse_silent(inventory)
-        (view,) = seen.views.values()
-        return view
+        observation = await observe(inventory, cluster.opened, DISTROS[distribution], cluster.scripts, cluster.clock)
+        observation.refuse_silent(inventory)
+        (facts,) = observation.views.values()
+        return facts
 
     cluster.reporter.note(f"asking {seed.masters[0].name} for its cluster")
-    views = dict(zip(DISTROS, await asyncio.gather(*(view_as(name) for name in DISTROS)), strict=True))
-    found = distribution_of(views)
-    return found, views[found]
+    facts_by_distribution = dict(
+        zip(DISTROS, await asyncio.gather(*(observe_as(name) for name in DISTROS)), strict=True)
+    )
+    detected = distribution_of(facts_by_distribution)
+    return detected, facts_by_distribution[detected]
 
 
-async def _nodes(cluster: Cluster, view: HostFacts) -> tuple[tuple[Node, ...], tuple[str, ...]]:
-    """All Nodes, and a sentence if they are unknown."""
+async def _list_nodes(cluster: Cluster, facts: HostFacts) -> tuple[tuple[Node, ...], tuple[str, ...]]:
+    """Return the cluster's Nodes and no hints, or no Nodes and a hint for the operator if they cannot be read."""
     try:
-        return await read_live_nodes(cluster, view), ()
+        return await read_live_nodes(cluster, facts), ()
     except AnswerError as error:
-        what = f"the workers: etcd on {view.host} does not tell its Nodes ({error}); name a backup with --snapshot"
-        return (), (what,)
+        hint = f"the workers: cannot read the Nodes from etcd on {facts.host} ({error}); name a backup with --snapshot"
+        return (), (hint,)
 
 
 def check_distribution(name: str) -> None:
-    """Refuse a name that is not empty and not a distribution's. Raises UsageError."""
+    """Raise UsageError unless ``name`` is empty or names a known distribution."""
     if name and name not in DISTROS:
         raise UsageError(f"unknown distribution {name!r} (expected one of {', '.join(DISTROS)})")
 
 
 def with_choices(draft: Draft, path: Path, *, name: str, distribution: str, key: str) -> Draft:
-    """Apply the command's options to a draft that will be written to ``path``; an empty option was not given."""
+    """Apply the command's options to a draft that will be written to ``path``. Empty options count as not given."""
     if distribution:
         draft = replace(draft, distribution=distribution, guess="")
     return replace(draft, cluster=name_for(name) if name else distinctive_name(draft, path.stem), key=key or draft.key)
 
 
 def write(draft: Draft, path: Path) -> None:
-    """Write the inventory. Raises UsageError: it would not load, the file exists, or it cannot be written."""
+    """Write a draft as an inventory file.
+
+    Raises UsageError if the draft is invalid, or if the file already exists or cannot be written.
+    """
     inventory_of(draft)
     try:
         with open(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o644), "w", encoding="utf-8") as file:  # noqa: PTH123

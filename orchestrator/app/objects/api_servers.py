@@ -1,4 +1,4 @@
-"""Finds an API server that answers, through the hosts of the inventory."""
+"""Find a working API server on one of the inventory's hosts, and send requests to it over SSH."""
 
 from __future__ import annotations
 
@@ -15,23 +15,24 @@ from orchestrator.errors import UnreachableError, suggest_command
 
 @dataclass(frozen=True, slots=True)
 class HostApi:
-    """The API server on a host, asked by the host itself with the login that it has."""
+    """A client for the API server on one host. The host sends the requests itself, with its own credentials."""
 
     cluster: Cluster
     host: str
     door: Door
 
     async def send_requests(self, requests: Sequence[ApiRequest]) -> tuple[ApiResponse, ...]:
-        found: list[ApiResponse] = []
-        for call in calls(requests):
-            said = await self.call(call)
-            if said.fault:
-                raise UnreachableError(f"{self.host}: {said.fault}", suggest_command("check"))
-            found += said.answers
-        return tuple(found)
+        """Send the requests and return the responses in order. Raises UnreachableError."""
+        responses: list[ApiResponse] = []
+        for batch in calls(requests):
+            result = await self.call(batch)
+            if result.fault:
+                raise UnreachableError(f"{self.host}: {result.fault}", suggest_command("check"))
+            responses += result.answers
+        return tuple(responses)
 
     async def call(self, requests: Sequence[ApiRequest]) -> Answers:
-        """The answers to the requests of one call, or of two if the objects are too large for one."""
+        """Send a batch of requests in one SSH call. If the output is too large, send each half separately."""
         output = await self.cluster.query(self.host, ask_script(self.door, requests))
         if output.failure is Failure.TOO_LONG and (half := len(requests) // 2):
             return Answers((*await self.send_requests(requests[:half]), *await self.send_requests(requests[half:])))
@@ -41,20 +42,23 @@ class HostApi:
 
 
 async def find_api(cluster: Cluster) -> HostApi:
-    """The first host whose API server answers. Raises LockedError during a run, UnreachableError if none answers."""
-    # The declared kubeconfig alone: one that is found on the host may lack the right to write.
+    """Return a client for the first host whose API server is ready.
+
+    Raises LockedError during a run, and UnreachableError if no API server is ready.
+    """
+    # Use only a kubeconfig that the inventory declares: one that is discovered on the host may lack write access.
     declared = {host.name: host for host in cluster.inventory.stopped}
-    seen = await cluster.observe(declared.keys() & cluster.remotes.keys(), all_must_answer=False)
-    refusals.refuse_claimed(seen)
-    faults = [f"{name}: {why}" for name, why in seen.reasons.items()]
-    for name, view in seen.views.items():
-        if not view.api.is_installed:
+    observation = await cluster.observe(declared.keys() & cluster.remotes.keys(), all_must_answer=False)
+    refusals.refuse_claimed(observation)
+    faults = [f"{name}: {reason}" for name, reason in observation.reasons.items()]
+    for name, facts in observation.views.items():
+        if not facts.api.is_installed:
             continue
         host = declared[name]
-        found = HostApi(cluster, name, Door(view.api.port, api_addresses(host, view), host.paths.kubeconfig))
-        said = await found.call((ApiRequest("GET", "/readyz"),))
-        if not said.fault and said.answers[0].is_good:
-            return found
-        faults.append(f"{name}: {said.fault or f'its API server is not ready: {said.answers[0].message}'}")
+        client = HostApi(cluster, name, Door(facts.api.port, api_addresses(host, facts), host.paths.kubeconfig))
+        result = await client.call((ApiRequest("GET", "/readyz"),))
+        if not result.fault and result.answers[0].is_good:
+            return client
+        faults.append(f"{name}: {result.fault or f'its API server is not ready: {result.answers[0].message}'}")
     cluster.refuse_silent_masters()
     raise UnreachableError(f"no API server answers: {'; '.join(faults) or 'no host has one'}", suggest_command("check"))

@@ -1,4 +1,4 @@
-"""`snapshot diff`: which objects differ between two snapshots, and in which fields."""
+"""The `snapshot diff` command: find the objects that differ between two snapshots, and the fields that changed."""
 
 from __future__ import annotations
 
@@ -33,61 +33,65 @@ def diff_stores(
 
 
 def compare(before: Store, after: Store, keys: Keys) -> tuple[ResourceCost, ...]:
-    """What was created, changed and deleted from one snapshot to the other."""
-    contents = _Contents(keys)
-    before.read(contents)
-    comparison = Comparison(contents.index, after.prefix.decode("utf-8", "replace"), 0, every_name=True)
-    after.read(_Against(comparison, keys))
+    """Return the objects that were created, changed or deleted between two snapshots, grouped into rows."""
+    indexer = _ChecksumIndexer(keys)
+    before.read(indexer)
+    comparison = Comparison(indexer.index, after.prefix.decode("utf-8", "replace"), 0, every_name=True)
+    after.read(_ChecksumComparer(comparison, keys))
     return comparison.result(0)[1]
 
 
 def compare_values(
     old: Store, new: Store, rows: Iterable[ResourceCost], keys: Keys, *, show_secrets: bool
 ) -> Iterator[ChangedObject]:
-    """The fields that differ in each changed object of ``rows``, the result of ``compare``."""
+    """Yield the changed fields of each object that ``rows``, the result of ``compare_objects``, lists as changed."""
     changed = [
         ObjectKey(row.resource, row.namespace, name.removeprefix(f"{row.namespace}/") if row.namespace else name)
         for row in rows
         for name in row.changed.names
     ]
-    before, after = (_read_all(store, new.prefix, frozenset(changed), keys) for store in (old, new))
+    before, after = (_decode_selected(store, new.prefix, frozenset(changed), keys) for store in (old, new))
     for key in changed:
-        one, other = before[key], after[key]
-        names = key._asdict()
-        if fault := one.fault or other.fault:
-            yield ChangedObject(**names, fault=fault)
+        old_object, new_object = before[key], after[key]
+        key_fields = key._asdict()
+        if fault := old_object.fault or new_object.fault:
+            yield ChangedObject(**key_fields, fault=fault)
         else:
-            fields = written_differences(_whole(one), _whole(other), show_secrets=show_secrets)
-            yield ChangedObject(**names, fields=fields)
+            fields = written_differences(
+                _with_unknown_fields(old_object), _with_unknown_fields(new_object), show_secrets=show_secrets
+            )
+            yield ChangedObject(**key_fields, fields=fields)
 
 
-def _whole(found: Found) -> dict[str, Json]:
-    return {**found.value, "(unknown)": {it.path: list(it.values) for it in found.unknown}}
+def _with_unknown_fields(decoded: Found) -> dict[str, Json]:
+    return {**decoded.value, "(unknown)": {field.path: list(field.values) for field in decoded.unknown}}
 
 
-def _read_all(store: Store, prefix: bytes, wanted: frozenset[ObjectKey], keys: Keys) -> dict[ObjectKey, Found]:
-    if not wanted:
+def _decode_selected(
+    store: Store, prefix: bytes, object_keys: frozenset[ObjectKey], keys: Keys
+) -> dict[ObjectKey, Found]:
+    if not object_keys:
         return {}
-    chosen = _Chosen(prefix, wanted)
-    store.read(chosen)
-    return {it.key: it for it in read(chosen.found, keys, secrets=True)}
+    collector = _ObjectCollector(prefix, object_keys)
+    store.read(collector)
+    return {decoded.key: decoded for decoded in read(collector.objects, keys, secrets=True)}
 
 
-class _Chosen:
-    """Consumer that copies the objects of these keys."""
+class _ObjectCollector:
+    """A snapshot consumer that collects the objects with the given keys."""
 
     def __init__(self, prefix: bytes, keys: frozenset[ObjectKey]) -> None:
         self._prefix, self._keys = prefix, keys
-        self.found: list[Stored] = []
+        self.objects: list[Stored] = []
 
     def add(self, user_key: bytes, pair: memoryview, revision: int) -> None:
         key = read_key(self._prefix, user_key)
         if key in self._keys:
-            self.found.append(Stored(key, value_of(pair), revision, user_key))
+            self.objects.append(Stored(key, value_of(pair), revision, user_key))
 
 
 def _checksum(user_key: bytes, pair: memoryview, keys: Keys) -> int:
-    """Prefer the plaintext: the same object is encrypted differently each time."""
+    """Return a value's checksum, of the plaintext if possible: each write of an object has a different ciphertext."""
     value = value_of(pair)
     if keys.keys and value.startswith(ENCRYPTED):
         with suppress(ObjectError):
@@ -95,8 +99,8 @@ def _checksum(user_key: bytes, pair: memoryview, keys: Keys) -> int:
     return checksum(value)
 
 
-class _Contents:
-    """Consumer that remembers a checksum of each key's value."""
+class _ChecksumIndexer:
+    """A snapshot consumer that records a checksum of each key's value."""
 
     def __init__(self, keys: Keys) -> None:
         self.index, self._keys = KeyIndex(), keys
@@ -105,8 +109,8 @@ class _Contents:
         self.index.add(user_key, pair, _checksum(user_key, pair, self._keys))
 
 
-class _Against:
-    """Consumer that compares with the remembered checksums."""
+class _ChecksumComparer:
+    """A snapshot consumer that compares each value's checksum with the recorded one."""
 
     def __init__(self, comparison: Comparison, keys: Keys) -> None:
         self._comparison, self._keys = comparison, keys

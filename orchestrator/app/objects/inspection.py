@@ -1,4 +1,4 @@
-"""`snapshot verify` and `snapshot inspect`: one file that can be read on this laptop."""
+"""The `snapshot verify` and `snapshot inspect` commands, which work on one file that is readable on the laptop."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from orchestrator.ports import Reporter
 
 
 def verify_file(source: Located, reporter: Reporter) -> Verification:
-    """Read the file twice, with progress, and verify it. Raises UsageError if it does not exist."""
+    """Verify a snapshot in two passes over the file, showing progress. Raises UsageError if it does not exist."""
     reporter.note(f"verifying {source.address}")
     with reading(source.path, reporter, passes=2) as progress:
         return verify_snapshot(source.path, progress)
@@ -23,7 +23,10 @@ def verify_file(source: Located, reporter: Reporter) -> Verification:
 def inspect_file(
     source: Located, reporter: Reporter, *, initial_cluster: str | None, token: str, bump: int | None
 ) -> Inspection:
-    """The content of the file. Raises UsageError for wrong arguments, SnapshotError (exit 3) if it is not intact."""
+    """Describe a snapshot and its contents.
+
+    Raises UsageError for invalid arguments, and SnapshotError (exit code 3) if the file is not intact.
+    """
     ids = None
     if initial_cluster:
         try:
@@ -33,16 +36,16 @@ def inspect_file(
     reporter.note(f"reading {source.address}")
     reader = ContentsReader()
     with reading(source.path, reporter) as progress:
-        found = open_snapshot(source.path, reader, allow_unhashed=True, progress=progress)
+        snapshot = open_snapshot(source.path, reader, allow_unhashed=True, progress=progress)
     return Inspection(
         path=source.address,
-        snapshot=found.facts,
+        snapshot=snapshot.facts,
         details=SnapshotDetails(
-            **read_details(found.database, found.keys).model_dump(),
-            storage_version=found.facts.storage_version,
-            downgrade_to=found.facts.downgrade_to,
+            **read_details(snapshot.database, snapshot.keys).model_dump(),
+            storage_version=snapshot.facts.storage_version,
+            downgrade_to=snapshot.facts.downgrade_to,
         ),
         contents=reader.result(),
         ids=ids,
-        bump=None if bump is None else bumped(found.keys, bump),
+        bump=None if bump is None else bumped(snapshot.keys, bump),
     )

@@ -1,4 +1,4 @@
-"""Questions to a live API server that take more than one request."""
+"""Operations on a live API server that need more than one request."""
 
 from __future__ import annotations
 
@@ -19,13 +19,13 @@ from orchestrator.ports import ApiClient, Clock, Reporter
 
 Json = Any
 
-_BATCH, _PAGE = 200, 200
-_PROGRESS_S = 2.0
+_BATCH_SIZE, _PAGE_SIZE = 200, 200
+_PROGRESS_INTERVAL_S = 2.0
 
 
 @dataclass(slots=True)
 class Live:
-    """The cluster that objects are recovered into."""
+    """The API of the live cluster into which objects are recovered."""
 
     api: ApiClient
     clock: Clock
@@ -34,76 +34,88 @@ class Live:
     _reported_s: float | None = None
 
     async def ask(self, requests: Sequence[ApiRequest], verb: str = "") -> list[ApiResponse]:
-        """Send requests whose order does not matter. With a ``verb``, report the progress of long work."""
-        answers: list[ApiResponse] = []
-        for start in range(0, len(requests), _BATCH):
-            answers += await self.api.send_requests(requests[start : start + _BATCH])
+        """Send independent requests in batches, and return the responses in order.
+
+        If ``verb`` is given, such as "compared", report progress with it.
+        """
+        responses: list[ApiResponse] = []
+        for start in range(0, len(requests), _BATCH_SIZE):
+            responses += await self.api.send_requests(requests[start : start + _BATCH_SIZE])
             if verb:
-                self.progress(len(answers), len(requests), verb)
-        return answers
+                self.progress(len(responses), len(requests), verb)
+        return responses
 
     def progress(self, done: int, total: int, verb: str) -> None:
-        """Report, but at most every two seconds."""
+        """Report how many objects are done, at most once every two seconds."""
         now_s = self.clock.monotonic()
         if self._reported_s is None:
             self._reported_s = now_s
-        elif now_s - self._reported_s >= _PROGRESS_S:
+        elif now_s - self._reported_s >= _PROGRESS_INTERVAL_S:
             self._reported_s = now_s
             self.reporter.note(f"{done:,} of {pluralize(total, 'object')} {verb}")
 
     async def list_all(self, path: str) -> list[Json]:
-        """List a collection, as far as the login may."""
+        """List a collection page by page. If a request is refused, return the items that were read until then."""
         items, token = list[Json](), ""
         while True:
-            (answer,) = await self.ask([ApiRequest("GET", f"{path}?limit={_PAGE}&continue={quote(token, safe='')}")])
-            items += answer.body.get("items") or ()
-            token = str((answer.body.get("metadata") or {}).get("continue") or "")
-            if not (answer.is_good and token):
+            (response,) = await self.ask(
+                [ApiRequest("GET", f"{path}?limit={_PAGE_SIZE}&continue={quote(token, safe='')}")]
+            )
+            items += response.body.get("items") or ()
+            token = str((response.body.get("metadata") or {}).get("continue") or "")
+            if not (response.is_good and token):
                 return items
 
     async def in_served_versions(self, values: Values) -> Values:
-        """Return the same objects, each in a version that the API server serves."""
-        values = {key: definition_v1(it) for key, it in values.items()}
-        known = await self._groups({group_of(it) for it in values.values()})
-        return {key: in_served_version(it, known.get(group_of(it))) for key, it in values.items()}
+        """Return the objects, each converted to an API version that the server serves."""
+        values = {key: definition_v1(value) for key, value in values.items()}
+        groups = await self._fetch_groups({group_of(value) for value in values.values()})
+        return {key: in_served_version(value, groups.get(group_of(value))) for key, value in values.items()}
 
-    async def _groups(self, groups: set[str]) -> dict[str, ApiResponse]:
+    async def _fetch_groups(self, groups: set[str]) -> dict[str, ApiResponse]:
         names = sorted(groups - {""})
-        answers = await self.ask([ApiRequest("GET", f"/apis/{quote(name)}") for name in names])
-        return dict(zip(names, answers, strict=True))
+        responses = await self.ask([ApiRequest("GET", f"/apis/{quote(name)}") for name in names])
+        return dict(zip(names, responses, strict=True))
 
     async def owner_uids(self, owners: Sequence[Owner]) -> dict[tuple[str, str], str]:
-        """Return the UID of each owner that exists, by namespace and old UID. Raises RefusedError if that is
-        unknown."""
-        groups = await self._groups({it.api_version.rpartition("/")[0] for it in owners})
-        served = [it._replace(api_version=_served(it.api_version, groups)) for it in owners]
-        versions = sorted({it.api_version for it in served})
-        resources = dict(zip(versions, await self.ask([ask_resources(it) for it in versions]), strict=True))
-        asked = {it: request for it in served if (request := ask_owner(it, resources[it.api_version]))}
-        answers = dict(zip(asked, await self.ask(list(asked.values()), "compared"), strict=True))
+        """Return the live UID of each owner that exists, keyed by its namespace and its UID in the snapshot.
+
+        Raises RefusedError if the API server does not say whether an owner exists.
+        """
+        groups = await self._fetch_groups({owner.api_version.rpartition("/")[0] for owner in owners})
+        served = [owner._replace(api_version=_served_version(owner.api_version, groups)) for owner in owners]
+        versions = sorted({owner.api_version for owner in served})
+        resources = dict(zip(versions, await self.ask([ask_resources(version) for version in versions]), strict=True))
+        requests = {owner: request for owner in served if (request := ask_owner(owner, resources[owner.api_version]))}
+        responses = dict(zip(requests, await self.ask(list(requests.values()), "compared"), strict=True))
         for owner in served:
-            require_answer(f"the owner {owner.kind} {owner.name}", answers.get(owner, resources[owner.api_version]))
-        return {(it.namespace, it.uid): uid for it, answer in answers.items() if (uid := live_uid(answer))}
+            require_answer(f"the owner {owner.kind} {owner.name}", responses.get(owner, resources[owner.api_version]))
+        return {
+            (owner.namespace, owner.uid): uid for owner, response in responses.items() if (uid := live_uid(response))
+        }
 
-    async def refusal(self, item: Item, answer: ApiResponse) -> str:
-        """Say why the API server refuses an item, with the configuration of a webhook that does not answer."""
-        webhook = failed_webhook(answer)
+    async def refusal(self, item: Item, response: ApiResponse) -> str:
+        """Explain why the API server rejected an item. If a webhook is down, name that webhook's configuration."""
+        webhook = failed_webhook(response)
         if not webhook:
-            return refusal(item, answer)
+            return refusal(item, response)
         if not self._webhooks:
-            self._webhooks = {it: await self.list_all(f"/apis/admissionregistration.k8s.io/v1/{it}") for it in WEBHOOKS}
-        return f"{webhook_fault(webhook, self._webhooks)}: {answer.message.rpartition(': ')[2]}"
+            self._webhooks = {
+                resource: await self.list_all(f"/apis/admissionregistration.k8s.io/v1/{resource}")
+                for resource in WEBHOOKS
+            }
+        return f"{webhook_fault(webhook, self._webhooks)}: {response.message.rpartition(': ')[2]}"
 
 
-def require_answer(what: str, answer: ApiResponse) -> None:
+def require_answer(description: str, response: ApiResponse) -> None:
     """Raise RefusedError if the API server failed to say whether an object exists.
 
-    A login that may not read the object (403) does not block: it can still recover its own namespace.
+    Status 403 is accepted, so that a user who may not read the object can still recover their own namespace.
     """
-    if answer.status in (0, 401, 429) or answer.status >= 500:
-        raise RefusedError(f"cannot ask for {what}: {answer.message}", suggest_retry())
+    if response.status in (0, 401, 429) or response.status >= 500:
+        raise RefusedError(f"cannot ask for {description}: {response.message}", suggest_retry())
 
 
-def _served(api_version: str, groups: Mapping[str, ApiResponse]) -> str:
-    named = {"apiVersion": api_version}
-    return str(in_served_version(named, groups.get(group_of(named)))["apiVersion"])
+def _served_version(api_version: str, groups: Mapping[str, ApiResponse]) -> str:
+    stub = {"apiVersion": api_version}
+    return str(in_served_version(stub, groups.get(group_of(stub)))["apiVersion"])

@@ -1,4 +1,4 @@
-"""`snapshot ls` and `get`: the Kubernetes objects of a snapshot, without etcd and without a cluster."""
+"""The `snapshot ls` and `snapshot get` commands: read a snapshot's Kubernetes objects without etcd or a cluster."""
 
 from __future__ import annotations
 
@@ -30,8 +30,12 @@ Json = Any
 
 @dataclass(frozen=True, slots=True)
 class Found:
-    """One object, and what could not be read of it: ``unknown`` fields of a newer Kubernetes, or all of it: ``fault``
-    says why."""
+    """A Kubernetes object that was decoded from a snapshot.
+
+    Attributes:
+        unknown: The fields that could not be decoded because they come from a newer Kubernetes.
+        fault: The reason why the object could not be decoded at all. If it is set, ``value`` is empty.
+    """
 
     key: ObjectKey
     value: dict[str, Json]
@@ -40,22 +44,28 @@ class Found:
 
 
 def open_store(path: Path, reporter: Reporter) -> Store:
-    """Read the keys of a snapshot, with progress. Raises UsageError, or RefusedError if it cannot be read."""
+    """Open a snapshot's objects for reading, showing progress. Damaged pages are skipped with a warning.
+
+    Raises UsageError, or RefusedError if the file cannot be read.
+    """
     damaged: list[str] = []
     with reading(path, reporter) as progress:
         store = Store(open_keys(path, progress, damaged))
     if damaged:
         with reporter.suspended():
             print(
-                f"warning: {pluralize(len(damaged), 'damaged page')} skipped ({damaged[0]}): objects may be missing, be "
-                "shown in an older version, or be shown although they were deleted",
+                f"warning: {pluralize(len(damaged), 'damaged page')} skipped ({damaged[0]}): objects may be missing, "
+                "be shown in an older version, or be shown although they were deleted",
                 file=sys.stderr,
             )
     return store
 
 
 def open_intact_store(path: Path, reporter: Reporter, *, allow_unhashed: bool) -> Store:
-    """The same, for objects that go into a cluster. Raises RefusedError also if the file is not intact."""
+    """Open a snapshot whose objects will be written to a cluster.
+
+    Unlike ``open_object_store``, this raises RefusedError if the file is damaged in any way.
+    """
     try:
         with reading(path, reporter) as progress:
             return Store(open_snapshot(path, allow_unhashed=allow_unhashed, progress=progress).keys)
@@ -64,66 +74,78 @@ def open_intact_store(path: Path, reporter: Reporter, *, allow_unhashed: bool) -
 
 
 def queries(store: Store, text: str, namespaces: Sequence[str], keys: Keys = NO_KEYS) -> list[Query]:
-    """Parse `RESOURCE[/NAME]`, for each namespace. Raises UsageError if the snapshot has no such resource or
-    namespace."""
-    if absent := sorted({*namespaces} - {"", *(found for _, found in store.counts)}):
+    """Turn `RESOURCE[/NAME]` into one query for each namespace.
+
+    Raises UsageError if the snapshot has no such resource or namespace.
+    """
+    if absent := sorted({*namespaces} - {"", *(namespace for _, namespace in store.counts)}):
         raise UsageError(f"the snapshot has nothing in the namespace {absent[0]}")
     word, _, name = text.partition("/")
-    resource = _resource(store, word, keys) if text else ""
-    if resource and not any(namespace for found, namespace in store.counts if found == resource):
+    resource = _resolve_resource(store, word, keys) if text else ""
+    if resource and not any(namespace for stored_resource, namespace in store.counts if stored_resource == resource):
         namespaces = ()  # as in kubectl, -n does not apply to a cluster-wide resource
     return [Query(resource, namespace, name) for namespace in namespaces or ("",)]
 
 
-def _resource(store: Store, word: str, keys: Keys) -> str:
-    known = {resource for resource, _ in store.counts}
+def _resolve_resource(store: Store, word: str, keys: Keys) -> str:
+    resources = {resource for resource, _ in store.counts}
     try:
-        return resource_named(word, known)
+        return resource_named(word, resources)
     except UsageError:
         definitions = read(list(store.find(Query(DEFINITIONS))), keys, secrets=False)
-        if found := custom_resource_named(word, (it.value for it in definitions if not it.fault)):
-            return found
+        if resource_name := custom_resource_named(
+            word, (definition.value for definition in definitions if not definition.fault)
+        ):
+            return resource_name
         raise
 
 
-def find(store: Store, *asked: Sequence[Query]) -> list[Stored]:
-    """Return the objects in the order of their names. Raises UsageError if a group of queries matches none."""
-    found = sorted(store.find(*(query for group in asked for query in group)), key=lambda it: it.key)
-    for group in asked:
-        if not any(query.matches(it.key) for it in found for query in group):
-            what = "/".join(part for part in (group[0].resource, group[0].name) if part) or "object"
-            where = " or ".join(query.namespace for query in group)
-            raise UsageError(f"the snapshot has no {what}{f' in the namespace {where}' if where else ''}")
-    return found
+def find(store: Store, *query_groups: Sequence[Query]) -> list[Stored]:
+    """Return the objects that match any query, sorted by key. Raises UsageError if a group of queries matches none."""
+    matches = sorted(store.find(*(query for group in query_groups for query in group)), key=lambda stored: stored.key)
+    for group in query_groups:
+        if not any(query.matches(stored.key) for stored in matches for query in group):
+            description = "/".join(part for part in (group[0].resource, group[0].name) if part) or "object"
+            namespaces = " or ".join(query.namespace for query in group)
+            raise UsageError(
+                f"the snapshot has no {description}{f' in the namespace {namespaces}' if namespaces else ''}"
+            )
+    return matches
 
 
 def with_namespace(store: Store, stored: list[Stored], namespace: str) -> list[Stored]:
-    """The objects of a namespace with the Namespace itself, in the order in which they can be created."""
-    return sorted((*store.find(Query(NAMESPACES, "", namespace)), *stored), key=lambda it: place_of(it.key))
+    """Add the Namespace object to the objects of a namespace, and sort them into the order of creation."""
+    return sorted((*store.find(Query(NAMESPACES, "", namespace)), *stored), key=lambda entry: place_of(entry.key))
 
 
 def read(stored: list[Stored], keys: Keys, *, secrets: bool) -> Iterator[Found]:
-    """The objects as the API shows them; without ``secrets``, the values of Secrets are masked."""
+    """Decrypt and decode objects into the form in which the API serves them.
+
+    Unless ``secrets`` is true, the values of Secrets are masked.
+    """
     schema = read_schema()
-    for it in stored:
+    for entry in stored:
         try:
-            value, unknown = schema.decode(keys.decrypt(it.value, it.etcd_key))
+            value, unknown = schema.decode(keys.decrypt(entry.value, entry.etcd_key))
         except ObjectError as error:
-            yield Found(it.key, {}, fault=str(error))
+            yield Found(entry.key, {}, fault=str(error))
             continue
-        metadata = {**(value.get("metadata") or {}), "resourceVersion": str(it.revision)}
+        metadata = {**(value.get("metadata") or {}), "resourceVersion": str(entry.revision)}
         value = {**value, "metadata": metadata}
         if not secrets and value.get("kind") == "Secret":
             value, unknown = masked(value), tuple(UnknownField(field.path, (MASKED,)) for field in unknown)
-        yield Found(it.key, value, unknown)
+        yield Found(entry.key, value, unknown)
 
 
-def applicable(found: Iterable[Found], *, is_named: bool) -> Iterator[Found]:
-    """Yield the objects that nothing recreates, or all that are asked for by name, as their author wrote them."""
-    found = tuple(found)
-    skips = {} if is_named else skipped({it.key: it.value for it in found if not it.fault})
-    for it in found:
-        if it.fault:
-            yield it
-        elif it.key not in skips:
-            yield Found(it.key, for_apply(it.value), it.unknown)
+def applicable(objects: Iterable[Found], *, is_named: bool) -> Iterator[Found]:
+    """Yield the objects in a form for `kubectl apply`, without the fields that the cluster has added.
+
+    Objects that the cluster would recreate by itself are skipped, unless the operator requested them by name.
+    """
+    objects = tuple(objects)
+    skips = {} if is_named else skipped({decoded.key: decoded.value for decoded in objects if not decoded.fault})
+    for decoded in objects:
+        if decoded.fault:
+            yield decoded
+        elif decoded.key not in skips:
+            yield Found(decoded.key, for_apply(decoded.value), decoded.unknown)

@@ -1,4 +1,4 @@
-"""The use case of `recover`: reach an API server, plan, confirm, and write the objects."""
+"""The `recover` command: connect to an API server, plan a recovery, confirm it, and write the objects."""
 
 from __future__ import annotations
 
@@ -29,7 +29,8 @@ if TYPE_CHECKING:
 class RecoverySession:
     """A snapshot, and the API server that receives its objects.
 
-    ``keys`` are the encryption keys, or the cluster whose masters are asked for them if an object needs them.
+    Attributes:
+        keys: The encryption keys, or the cluster from whose masters they are fetched when an object needs them.
     """
 
     api: ApiClient
@@ -39,12 +40,12 @@ class RecoverySession:
     reporter: Reporter
 
     async def recover(
-        self, wanted: Wanted, confirm: Callable[[Recovery], Awaitable[None]] | None
+        self, request: Wanted, confirm: Callable[[Recovery], Awaitable[None]] | None
     ) -> tuple[Recovery, Outcome | None]:
         """Plan the recovery, and write the objects unless ``confirm`` raises. Without ``confirm``, only plan."""
-        store = open_intact_store(self.snapshot.path, self.reporter, allow_unhashed="unhashed" in wanted.overrides)
+        store = open_intact_store(self.snapshot.path, self.reporter, allow_unhashed="unhashed" in request.overrides)
         live = Live(self.api, SystemClock(), self.reporter)
-        recovery = await plan_recovery(live, Source(store, self._load_keys), wanted)
+        recovery = await plan_recovery(live, Source(store, self._load_keys), request)
         if not (confirm and recovery.written):
             return recovery, None
         await confirm(recovery)
@@ -56,17 +57,20 @@ class RecoverySession:
 
 @asynccontextmanager
 async def session_on_master(
-    snapshot: str, opening: AbstractAsyncContextManager[Cluster], encryption_config: str | None
+    snapshot: str, cluster_context: AbstractAsyncContextManager[Cluster], encryption_config: str | None
 ) -> AsyncIterator[RecoverySession]:
     """Connect to the cluster, and yield a session that reaches the API server through a master."""
     from orchestrator.app.objects.api_servers import find_api  # imports SSH, which `--kubeconfig` does not need
 
-    async with with_snapshot(snapshot, opening) as (cluster, source):
+    async with with_snapshot(snapshot, cluster_context) as (cluster, source):
         keys = await keys_through(cluster, encryption_config) if encryption_config else cluster
         yield RecoverySession(await find_api(cluster), cluster.inventory.cluster, source, keys, cluster.reporter)
 
 
 def export_error(recovery: Recovery) -> OrchestratorError | None:
-    """Return the error for a recovery that is only printed as manifests. Its exit code never implies a write."""
+    """Return the error, if any, for a recovery that is only printed as manifests.
+
+    The exit code never suggests that objects were written.
+    """
     unwritten = tuple(item for item in recovery.items if item.fate not in WRITTEN)
     return recovery_error(replace(recovery, items=unwritten, missing={}), Outcome({}), None)

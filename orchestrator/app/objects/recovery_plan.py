@@ -1,4 +1,4 @@
-"""Plan a recovery: compare a snapshot's objects with the live ones. Changes nothing."""
+"""Plan a recovery by comparing a snapshot's objects with the live ones. This changes nothing in the cluster."""
 
 from __future__ import annotations
 
@@ -37,178 +37,208 @@ from orchestrator.core.text import pluralize
 from orchestrator.errors import RefusedError, suggest_retry
 from orchestrator.kubernetes.registry import ObjectKey
 
-_GONE = ApiResponse(404)
+_NOT_FOUND = ApiResponse(404)
 _KUBE_SYSTEM = ObjectKey(NAMESPACES, "", "kube-system")
-_STAND_IN = "default"
-"""The namespace in which the API server rehearses objects whose own namespace does not exist yet."""
-_DESPITE = {
+_DRY_RUN_NAMESPACE = "default"
+"""The namespace that is used for the dry run of objects whose own namespace does not exist yet."""
+_NAMED_OBJECT_REMARKS = {
     RecoveryAction.ENDED: "it had finished, and may run again",
     RecoveryAction.MADE_AGAIN: "a controller manages it, and may replace it",
 }
-"""Remarks on objects that are recovered only because they are named."""
+"""Remarks on objects that would normally be skipped, but are recovered because the operator named them."""
 
 
-async def plan_recovery(live: Live, source: Source, wanted: Wanted) -> Recovery:
-    """Decide each object's fate, and have the API server rehearse each write.
+async def plan_recovery(live: Live, source: Source, request: Wanted) -> Recovery:
+    """Decide what to do with each object, and test each write with a server-side dry run.
 
-    Raises UsageError if the snapshot has no such object; RefusedError if it is of another cluster or was taken during
-    the deletion, or if a live namespace is being deleted.
+    Raises UsageError if the snapshot has no such object. Raises RefusedError if the snapshot is from another cluster or
+    was taken while the objects were being deleted, or if a live namespace is being deleted.
     """
-    selection = await source.select(wanted)
-    stored = (await source.supporting([_KUBE_SYSTEM])).get(_KUBE_SYSTEM, {"metadata": {}})
-    (answer,) = await live.ask([ask_for(_KUBE_SYSTEM, "v1")])
-    cluster_check = check_cluster(stored["metadata"].get("uid", ""), answer, wanted.overrides)
+    selection = await source.select(request)
+    kube_system = (await source.supporting([_KUBE_SYSTEM])).get(_KUBE_SYSTEM, {"metadata": {}})
+    (response,) = await live.ask([ask_for(_KUBE_SYSTEM, "v1")])
+    cluster_check = check_cluster(kube_system["metadata"].get("uid", ""), response, request.overrides)
     live.reporter.note(f"asking the API server about {pluralize(len(selection.values), 'object')}")
-    recovery = await _Planning(live, source, wanted).plan(selection)
+    recovery = await _RecoveryPlanner(live, source, request).plan(selection)
     return replace(recovery, cluster_check=cluster_check)
 
 
 @dataclass(slots=True)
-class _Planning:
+class _RecoveryPlanner:
+    """The state of a recovery while it is being planned.
+
+    Attributes:
+        stored: The snapshot's objects, converted to API versions that the server serves.
+        responses: The API server's response to a GET of each object.
+        absent_namespaces: The namespaces that do not exist in the live cluster yet.
+    """
+
     live: Live
     source: Source
-    wanted: Wanted
-    stored: dict[ObjectKey, Mapping[str, Any]] = field(default_factory=dict)  # in a served version
-    answers: dict[ObjectKey, ApiResponse] = field(default_factory=dict)
-    absent: set[str] = field(default_factory=set)  # namespaces
+    request: Wanted
+    stored: dict[ObjectKey, Mapping[str, Any]] = field(default_factory=dict)
+    responses: dict[ObjectKey, ApiResponse] = field(default_factory=dict)
+    absent_namespaces: set[str] = field(default_factory=set)
 
     async def plan(self, selection: Selection) -> Recovery:
-        is_whole = not (self.wanted.what or self.wanted.labels)
-        whole_namespaces = {ObjectKey(NAMESPACES, "", name) for name in self.wanted.namespaces if is_whole}
-        containers = await self.source.supporting(parents(selection.values))
-        refuse_deletion(containers, self.wanted.overrides)
-        alive = await self.live.owner_uids(owners_of({**containers, **selection.values}))
-        fates = skipped(selection.values, alive)
-        skips = {key: fate for key, fate in fates.items() if key not in selection.named}
-        chosen = {key: it for key, it in selection.values.items() if key not in skips}
+        """Plan the recovery of the selected objects and of the namespaces and definitions that they need."""
+        selects_everything = not (self.request.what or self.request.labels)
+        whole_namespaces = {ObjectKey(NAMESPACES, "", name) for name in self.request.namespaces if selects_everything}
+        parent_objects = await self.source.supporting(parents(selection.values))
+        refuse_deletion(parent_objects, self.request.overrides)
+        live_owners = await self.live.owner_uids(owners_of({**parent_objects, **selection.values}))
+        skip_reasons = skipped(selection.values, live_owners)
+        skips = {key: action for key, action in skip_reasons.items() if key not in selection.named}
+        chosen = {key: value for key, value in selection.values.items() if key not in skips}
         needed = (parents(chosen) | whole_namespaces) - chosen.keys()
-        items = await self._parents({key: it for key, it in containers.items() if key in needed}, whole_namespaces)
-        items = await self._with_prerequisites([*items, *await self._compare(chosen, containers)])
-        created = {it.key: self.stored[it.key] for it in items if it.fate is RecoveryAction.CREATE}
-        refuse_deletion(created, self.wanted.overrides)
-        items = [it.noting(why) if it.key in created and (why := _despite(fates, it)) else it for it in items]
-        items = await self._with_addresses(await self._with_volumes(self._with_owners(items, alive)))
-        items, refused = await self._rehearse(items)
-        ordered = in_order((*map(self._described, items), *selection.unreadable, *map(Item, skips, skips.values())))
-        whole = (it.key for it in ordered if it.fate in (RecoveryAction.CREATE, RecoveryAction.REPLACE))
-        unknown = {key: paths for key in whole if (paths := self.source.unknown.get(key))}
-        missing = await self._missing(chosen, {it.key for it in items})
-        return Recovery(ordered, refused, unknown, missing, instances=self._instances(chosen))
+        items = await self._plan_parents(
+            {key: value for key, value in parent_objects.items() if key in needed}, whole_namespaces
+        )
+        items = await self._with_prerequisites([*items, *await self._compare(chosen, parent_objects)])
+        created = {item.key: self.stored[item.key] for item in items if item.fate is RecoveryAction.CREATE}
+        refuse_deletion(created, self.request.overrides)
+        items = [_with_named_remark(item, skip_reasons) if item.key in created else item for item in items]
+        items = await self._with_addresses(await self._with_volumes(self._with_owners(items, live_owners)))
+        items, refused = await self._dry_run(items)
+        ordered = in_order(
+            (*map(self._with_changed_fields, items), *selection.unreadable, *map(Item, skips, skips.values()))
+        )
+        written_keys = (item.key for item in ordered if item.fate in (RecoveryAction.CREATE, RecoveryAction.REPLACE))
+        unknown = {key: paths for key in written_keys if (paths := self.source.unknown.get(key))}
+        missing = await self._missing_dependencies(chosen, {item.key for item in items})
+        return Recovery(ordered, refused, unknown, missing, instances=self._omitted_custom_resources(chosen))
 
-    async def _parents(self, needed: Values, asked_for: Collection[ObjectKey]) -> list[Item]:
-        """Return the namespaces and definitions that must be created first, or that are recovered as a whole."""
-        found = await self._compare(needed, {})
-        if deleted := [it.key.name for it in found if it.why == BEING_DELETED]:
+    async def _plan_parents(self, needed: Values, requested: Collection[ObjectKey]) -> list[Item]:
+        """Return the items for namespaces and custom resource definitions that are missing or were requested."""
+        items = await self._compare(needed, {})
+        if deleted := [item.key.name for item in items if item.why == BEING_DELETED]:
             raise RefusedError(f"still being deleted: {', '.join(deleted)}; wait until it is gone", suggest_retry())
-        self.absent = {
-            it.key.name for it in found if it.key.resource == NAMESPACES and it.fate is RecoveryAction.CREATE
+        self.absent_namespaces = {
+            item.key.name for item in items if item.key.resource == NAMESPACES and item.fate is RecoveryAction.CREATE
         }
-        return [it for it in found if it.fate is RecoveryAction.CREATE or it.key in asked_for]
+        return [item for item in items if item.fate is RecoveryAction.CREATE or item.key in requested]
 
     async def _with_prerequisites(self, items: list[Item]) -> list[Item]:
-        """Mark token Secrets whose account is gone, and existing claims whose volume is."""
-        planned = {it.key for it in items}
+        """Mark the token Secrets whose service account is gone, and the existing volume claims whose volume is gone."""
+        planned = {item.key for item in items}
         needed: dict[ObjectKey, ObjectKey] = {}
-        for it in items:
-            if name := awaited_volume(it, self.answers[it.key]):
-                needed[it.key] = ObjectKey(VOLUMES, "", name)
-            elif it.fate is RecoveryAction.CREATE and (account := account_of_token(it.key, it.value)):
-                needed[it.key] = account
-        needed = {key: other for key, other in needed.items() if other not in planned}
-        answers = dict(zip(needed, await self.live.ask([ask_for(it, "v1") for it in needed.values()]), strict=True))
-        for key, answer in answers.items():
-            require_answer(kubectl_name(needed[key]), answer)
-        gone = {key: needed[key] for key, answer in answers.items() if answer.status == _GONE.status}
-        return [_lacking(it, gone[it.key]) if it.key in gone else it for it in items]
+        for item in items:
+            if name := awaited_volume(item, self.responses[item.key]):
+                needed[item.key] = ObjectKey(VOLUMES, "", name)
+            elif item.fate is RecoveryAction.CREATE and (account := account_of_token(item.key, item.value)):
+                needed[item.key] = account
+        needed = {key: dependency for key, dependency in needed.items() if dependency not in planned}
+        responses = dict(zip(needed, await self.live.ask([ask_for(key, "v1") for key in needed.values()]), strict=True))
+        for key, response in responses.items():
+            require_answer(kubectl_name(needed[key]), response)
+        gone = {key: needed[key] for key, response in responses.items() if response.status == _NOT_FOUND.status}
+        return [_mark_missing_dependency(item, gone[item.key]) if item.key in gone else item for item in items]
 
-    async def _ask(self, values: Values) -> None:
+    async def _fetch_live(self, values: Values) -> None:
         self.stored |= await self.live.in_served_versions(values)
-        asked = [key for key in values if key.namespace not in self.absent]
-        answers = await self.live.ask([ask_for(key, self.stored[key]["apiVersion"]) for key in asked], "compared")
-        self.answers |= dict.fromkeys(values, _GONE) | dict(zip(asked, answers, strict=True))
+        keys = [key for key in values if key.namespace not in self.absent_namespaces]
+        responses = await self.live.ask([ask_for(key, self.stored[key]["apiVersion"]) for key in keys], "compared")
+        self.responses |= dict.fromkeys(values, _NOT_FOUND) | dict(zip(keys, responses, strict=True))
 
-    async def _compare(self, values: Values, containers: Values) -> list[Item]:
-        await self._ask(values)
+    async def _compare(self, values: Values, parent_objects: Values) -> list[Item]:
+        await self._fetch_live(values)
         items = []
         for key in values:
-            value, definition = self.stored[key], containers.get(ObjectKey(DEFINITIONS, "", key.resource))
+            value, definition = self.stored[key], parent_objects.get(ObjectKey(DEFINITIONS, "", key.resource))
             with_status = definition is not None and stores_status(definition, value["apiVersion"])
-            item = decide(key, value, self.answers[key], replaces=self.wanted.replaces, with_status=with_status)
+            item = decide(key, value, self.responses[key], replaces=self.request.replaces, with_status=with_status)
             uid, was_encrypted = value["metadata"].get("uid", ""), key in self.source.encrypted
             managers = managers_of(value) if item.fate is RecoveryAction.CREATE else ()
             items.append(replace(item, uid=uid, managers=managers, was_encrypted=was_encrypted))
         return items
 
-    def _with_owners(self, items: list[Item], alive: Mapping[tuple[str, str], str]) -> list[Item]:
-        coming = {it.uid for it in items if it.fate is RecoveryAction.CREATE}
+    def _with_owners(self, items: list[Item], live_owners: Mapping[tuple[str, str], str]) -> list[Item]:
+        uids_to_create = {item.uid for item in items if item.fate is RecoveryAction.CREATE}
         return dependents_first(
-            with_owners(it, self.stored[it.key], self.answers[it.key], alive, coming) for it in items
+            with_owners(item, self.stored[item.key], self.responses[item.key], live_owners, uids_to_create)
+            for item in items
         )
 
     async def _with_volumes(self, items: list[Item]) -> list[Item]:
-        """Add what must be done with volumes so that new claims get their data back."""
-        keys = {name: ObjectKey(VOLUMES, "", name) for it in items if (name := volume_of(it))}
-        answers = await self.live.ask([ask_for(key, "v1") for key in keys.values()])
-        live, stored = dict(zip(keys, answers, strict=True)), await self.source.supporting(keys.values())
+        """Add the changes to PersistentVolumes that bind recreated volume claims to their old data."""
+        keys = {name: ObjectKey(VOLUMES, "", name) for item in items if (name := volume_of(item))}
+        responses = await self.live.ask([ask_for(key, "v1") for key in keys.values()])
+        live_volumes, stored = dict(zip(keys, responses, strict=True)), await self.source.supporting(keys.values())
         self.stored |= stored
-        found: list[Item] = []
-        for it in items:
-            name, empty = volume_of(it), self.wanted.empty_volumes
-            found += reconnect(it, live[name], stored.get(keys[name]), empty=empty) if name else (it,)
-        return found
+        planned: list[Item] = []
+        for item in items:
+            name, empty = volume_of(item), self.request.empty_volumes
+            planned += reconnect(item, live_volumes[name], stored.get(keys[name]), empty=empty) if name else (item,)
+        return planned
 
     async def _with_addresses(self, items: list[Item]) -> list[Item]:
-        is_needed = any(it.key.resource == SERVICES and it.fate is RecoveryAction.CREATE for it in items)
-        taken = holders(await self.live.list_all("/api/v1/services")) if is_needed else {}
+        is_needed = any(item.key.resource == SERVICES and item.fate is RecoveryAction.CREATE for item in items)
+        address_holders = holders(await self.live.list_all("/api/v1/services")) if is_needed else {}
         return [
-            with_addresses(it, self.stored[it.key], self.answers[it.key], taken) if it.key.resource == SERVICES else it
-            for it in items
+            with_addresses(item, self.stored[item.key], self.responses[item.key], address_holders)
+            if item.key.resource == SERVICES
+            else item
+            for item in items
         ]
 
-    async def _rehearse(self, items: Sequence[Item]) -> tuple[list[Item], dict[ObjectKey, str]]:
-        """Return the items without addresses that the API server refuses, and why it would refuse others."""
-        new = {it.key.name for it in items if it.fate is RecoveryAction.CREATE and it.key.resource == DEFINITIONS}
-        judged = [it for it in items if it.fate in WRITTEN and it.key.resource not in new]
-        amended, refused = dict[ObjectKey, Item](), dict[ObjectKey, str]()
-        while judged:
-            requests = [write(it, rehearse_in=_STAND_IN if it.key.namespace in self.absent else "") for it in judged]
-            pairs, judged = zip(judged, await self.live.ask(requests, "tried"), strict=True), []
-            for it, answer in pairs:
-                if other := without_refused_address(it, answer):
-                    amended[it.key] = other
-                    judged.append(other)
-                elif not (answer.is_good or is_early(it, answer) or is_taken(answer) or "dry run" in answer.message):
-                    refused[it.key] = await self.live.refusal(it, answer)
-        return [amended.get(it.key, it) for it in items], refused
+    async def _dry_run(self, items: Sequence[Item]) -> tuple[list[Item], dict[ObjectKey, str]]:
+        """Test each write with a server-side dry run.
 
-    def _described(self, item: Item) -> Item:
+        If the API server rejects a Service's address, the item is tried again without it. Return the amended items,
+        and the reason for each other rejection.
+        """
+        new_definitions = {
+            item.key.name for item in items if item.fate is RecoveryAction.CREATE and item.key.resource == DEFINITIONS
+        }
+        pending = [item for item in items if item.fate in WRITTEN and item.key.resource not in new_definitions]
+        amended, refused = dict[ObjectKey, Item](), dict[ObjectKey, str]()
+        while pending:
+            requests = [
+                write(item, rehearse_in=_DRY_RUN_NAMESPACE if item.key.namespace in self.absent_namespaces else "")
+                for item in pending
+            ]
+            responses = await self.live.ask(requests, "tried")
+            pairs, pending = zip(pending, responses, strict=True), []
+            for item, response in pairs:
+                if changed := without_refused_address(item, response):
+                    amended[item.key] = changed
+                    pending.append(changed)
+                elif not (
+                    response.is_good or is_early(item, response) or is_taken(response) or "dry run" in response.message
+                ):
+                    refused[item.key] = await self.live.refusal(item, response)
+        return [amended.get(item.key, item) for item in items], refused
+
+    def _with_changed_fields(self, item: Item) -> Item:
         if item.fate is not RecoveryAction.CREATE:
             return item
         return replace(item, changed=changed_fields(self.stored[item.key], item.value))
 
-    async def _missing(self, chosen: Values, planned: Collection[ObjectKey]) -> dict[ObjectKey, ObjectKey]:
-        """Return the cluster-wide objects that the chosen ones need, and that only the snapshot has."""
+    async def _missing_dependencies(self, chosen: Values, planned: Collection[ObjectKey]) -> dict[ObjectKey, ObjectKey]:
+        """Return the cluster-wide dependencies that only the snapshot has, each with a chosen object that needs it."""
         needed = needs(chosen, await self.source.all_of(BINDINGS))
         stored = await self.source.supporting(key for key in needed if key not in planned)
-        await self._ask(stored)
+        await self._fetch_live(stored)
         for key in stored:
-            require_answer(kubectl_name(key), self.answers[key])
-        return {key: needed[key] for key in stored if self.answers[key].status == _GONE.status}
+            require_answer(kubectl_name(key), self.responses[key])
+        return {key: needed[key] for key in stored if self.responses[key].status == _NOT_FOUND.status}
 
-    def _instances(self, chosen: Values) -> tuple[str, ...]:
-        """Return the custom resources that have objects in the snapshot, of which only the definition is chosen."""
+    def _omitted_custom_resources(self, chosen: Values) -> tuple[str, ...]:
+        """Return the custom resources whose definition is chosen but whose objects in the snapshot are not."""
         defined = {key.name for key in chosen if key.resource == DEFINITIONS} - {key.resource for key in chosen}
         return tuple(sorted(defined & {resource for resource, _ in self.source.store.counts}))
 
 
-def _despite(fates: Mapping[ObjectKey, RecoveryAction], item: Item) -> str:
-    return _DESPITE.get(fates[item.key], "") if item.key in fates else ""
+def _with_named_remark(item: Item, skip_reasons: Mapping[ObjectKey, RecoveryAction]) -> Item:
+    """Add a remark to an item that would have been skipped if the operator had not named it."""
+    remark = _NAMED_OBJECT_REMARKS.get(skip_reasons[item.key]) if item.key in skip_reasons else None
+    return item.noting(remark) if remark else item
 
 
-def _lacking(item: Item, gone: ObjectKey) -> Item:
-    if gone.resource == VOLUMES:
-        why = f"its volume {gone.name} is gone; for an empty one, delete the claim and add --empty-volumes"
-        return replace(item.noting(why), is_waiting=True)
+def _mark_missing_dependency(item: Item, dependency: ObjectKey) -> Item:
+    if dependency.resource == VOLUMES:
+        reason = f"its volume {dependency.name} is gone; for an empty one, delete the claim and add --empty-volumes"
+        return replace(item.noting(reason), is_waiting=True)
     return Item(
-        item.key, RecoveryAction.IN_THE_WAY, f"its account is gone: recover serviceaccounts/{gone.name} with it"
+        item.key, RecoveryAction.IN_THE_WAY, f"its account is gone: recover serviceaccounts/{dependency.name} with it"
     )

@@ -1,4 +1,4 @@
-"""The objects of a snapshot that a recovery is about."""
+"""Select and decode the objects of a snapshot that a recovery needs."""
 
 from __future__ import annotations
 
@@ -18,12 +18,20 @@ from orchestrator.kubernetes.fields import encryption_of
 from orchestrator.kubernetes.registry import ObjectKey
 from orchestrator.kubernetes.store import Query, Store, Stored
 
-_SUPPORTING = (NAMESPACES, DEFINITIONS, VOLUMES, *CLUSTER_WIDE)
+_SUPPORTING_RESOURCES = (NAMESPACES, DEFINITIONS, VOLUMES, *CLUSTER_WIDE)
 
 
 @dataclass(frozen=True, slots=True)
 class Wanted:
-    """Which objects are meant, and what may happen to those that exist."""
+    """The objects that the operator wants to recover, and the options of the recovery.
+
+    Attributes:
+        resources: The `RESOURCE[/NAME]` arguments. If there are none, all resources are selected.
+        labels: A label selector.
+        replaces: Whether live objects that differ from the snapshot's are replaced.
+        empty_volumes: Whether a volume claim whose volume is gone may get an empty one.
+        overrides: The names of the checks to override.
+    """
 
     what: tuple[str, ...] = ()
     namespaces: tuple[str, ...] = ()
@@ -35,7 +43,13 @@ class Wanted:
 
 @dataclass(frozen=True, slots=True)
 class Selection:
-    """The readable objects that are meant, those of them that are asked for by name, and the unreadable ones."""
+    """The objects of a snapshot that match a request.
+
+    Attributes:
+        values: The matching objects that could be decoded.
+        named: The keys of the objects that the operator requested by name.
+        unreadable: The matching objects that could not be decoded, or that no known API serves.
+    """
 
     values: Values
     named: frozenset[ObjectKey]
@@ -44,7 +58,13 @@ class Selection:
 
 @dataclass(slots=True)
 class Source:
-    """A snapshot. Keys are fetched only when an encrypted object is read."""
+    """The snapshot from which objects are recovered.
+
+    Attributes:
+        fetch_keys: Fetches the encryption keys. It is called only when an encrypted object is read.
+        unknown_fields: The paths of the fields that could not be decoded, for each object read so far.
+        encrypted: The objects read so far that were encrypted at rest.
+    """
 
     store: Store
     fetch_keys: Callable[[], Awaitable[Keys]]
@@ -54,52 +74,62 @@ class Source:
     _supporting: dict[ObjectKey, Stored] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
-        self._supporting = {it.key: it for it in self.store.find(*map(Query, _SUPPORTING))}
+        self._supporting = {stored.key: stored for stored in self.store.find(*map(Query, _SUPPORTING_RESOURCES))}
 
     async def supporting(self, keys: Iterable[ObjectKey]) -> dict[ObjectKey, dict[str, Any]]:
-        """Return those of these namespaces, definitions, volumes, classes and cluster roles that can be read."""
-        found = await self._read([self._supporting[key] for key in keys if key in self._supporting])
-        return {it.key: it.value for it in found if not it.fault}
+        """Decode the given supporting objects, leaving out those that are absent or unreadable.
+
+        Supporting objects are those that others depend on: namespaces, custom resource definitions, volumes, classes
+        and cluster roles.
+        """
+        objects = await self._decode([self._supporting[key] for key in keys if key in self._supporting])
+        return {decoded.key: decoded.value for decoded in objects if not decoded.fault}
 
     async def all_of(self, resource: str) -> Values:
-        """Return all readable objects of a supporting resource."""
+        """Return all readable supporting objects of one resource type."""
         return await self.supporting(key for key in self._supporting if key.resource == resource)
 
-    async def select(self, wanted: Wanted) -> Selection:
-        """Raises UsageError if something that is asked for is not there, RefusedError if it was being deleted."""
-        matches = parse_selector(wanted.labels)
-        namespaces = await self.supporting(ObjectKey(NAMESPACES, "", name) for name in wanted.namespaces)
-        refuse_deletion(namespaces, wanted.overrides)
-        definitions = [it for key, it in self._supporting.items() if key.resource == DEFINITIONS]
+    async def select(self, request: Wanted) -> Selection:
+        """Return the objects that match a request.
+
+        Raises UsageError if the snapshot lacks a requested object, and RefusedError if a requested namespace was being
+        deleted when the snapshot was taken.
+        """
+        matches = parse_selector(request.labels)
+        namespaces = await self.supporting(ObjectKey(NAMESPACES, "", name) for name in request.namespaces)
+        refuse_deletion(namespaces, request.overrides)
+        definitions = [stored for key, stored in self._supporting.items() if key.resource == DEFINITIONS]
         keys = await self._keys_for(definitions)
-        asked = [reading.queries(self.store, word, wanted.namespaces, keys) for word in wanted.what or ("",)]
-        queries = [query for of_word in asked for query in of_word]
+        query_groups = [reading.queries(self.store, word, request.namespaces, keys) for word in request.what or ("",)]
+        queries = [query for group in query_groups for query in group]
         resources = {query.resource for query in queries}
         values, unreadable = dict[ObjectKey, dict[str, Any]](), list[Item]()
-        for it in await self._read(reading.find(self.store, *asked)):
-            is_meant = it.fault or matches(it.value["metadata"].get("labels") or {})
-            if not is_meant or it.key.resource in NOT_SERVED - resources:
+        for decoded in await self._decode(reading.find(self.store, *query_groups)):
+            is_selected = decoded.fault or matches(decoded.value["metadata"].get("labels") or {})
+            if not is_selected or decoded.key.resource in NOT_SERVED - resources:
                 continue
-            if it.fault or not served_as(it.key.resource):
-                unreadable.append(Item(it.key, RecoveryAction.UNREADABLE, it.fault or "no known API serves it"))
+            if decoded.fault or not served_as(decoded.key.resource):
+                unreadable.append(
+                    Item(decoded.key, RecoveryAction.UNREADABLE, decoded.fault or "no known API serves it")
+                )
             else:
-                values[it.key] = it.value
+                values[decoded.key] = decoded.value
         if not values and not unreadable:
-            raise UsageError(f"the snapshot has no such object with the labels {wanted.labels}")
+            raise UsageError(f"the snapshot has no such object with the labels {request.labels}")
         named = frozenset(key for key in values if any(query.name and query.matches(key) for query in queries))
         return Selection(values, named, tuple(unreadable))
 
     async def _keys_for(self, stored: list[Stored]) -> Keys:
-        encrypted = {it.key for it in stored if encryption_of(it.value)}
+        encrypted = {entry.key for entry in stored if encryption_of(entry.value)}
         self.encrypted |= encrypted
         if encrypted and self._keys is None:
             self._keys = await self.fetch_keys()
         return self._keys or NO_KEYS
 
-    async def _read(self, stored: list[Stored]) -> list[reading.Found]:
-        """Decode objects, and remember their unknown fields. A status is not recovered anyway."""
-        found = list(reading.read(stored, await self._keys_for(stored), secrets=True))
-        for it in found:
-            if paths := tuple(path for path, _ in it.unknown if not path.startswith("status.")):
-                self.unknown[it.key] = paths
-        return found
+    async def _decode(self, stored: list[Stored]) -> list[reading.Found]:
+        """Decode objects and record their unknown fields, except those in the status, which is never recovered."""
+        objects = list(reading.read(stored, await self._keys_for(stored), secrets=True))
+        for decoded in objects:
+            if paths := tuple(path for path, _ in decoded.unknown if not path.startswith("status.")):
+                self.unknown[decoded.key] = paths
+        return objects

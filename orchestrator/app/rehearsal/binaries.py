@@ -1,4 +1,4 @@
-"""The programs that the operator names for a rehearsal: in a folder, as a file, or in images."""
+"""The etcd and kube-apiserver binaries for a rehearsal, which the operator gives as paths or as container images."""
 
 from __future__ import annotations
 
@@ -18,8 +18,17 @@ _ETCD, _TOOLS = "etcd", ("etcdutl", "etcdctl")
 
 @dataclass(frozen=True, slots=True)
 class RehearsalPrograms:
-    """``etcd`` is a folder, ``encryption`` the location of the masters' configuration. ``api`` asks for an API server
-    without naming one. What is not named is looked for on the machine that rehearses."""
+    """The binaries that the operator has chosen for a rehearsal.
+
+    A binary that is not specified is looked up on the machine that runs the rehearsal.
+
+    Attributes:
+        etcd: The directory with etcd's binaries.
+        api_server: The kube-apiserver binary.
+        images: The container images to extract binaries from.
+        encryption: The location of the masters' encryption configuration.
+        api: Whether an API server is required even if no binary is specified for it.
+    """
 
     etcd: Path | None
     api_server: Path | None
@@ -29,38 +38,44 @@ class RehearsalPrograms:
 
     @property
     def needs_api(self) -> bool:
-        """Whether the rehearsal fails without an API server."""
+        """Whether the rehearsal requires an API server."""
         return bool(self.api or self.api_server or self.encryption)
 
     @contextmanager
     def unpacked(self, reporter: Reporter) -> Iterator[RehearsalPrograms]:
-        """The same choice, with the programs of its images as files. Raises UsageError."""
+        """Extract the binaries from the images into a temporary directory, and yield a copy that refers to them.
+
+        Raises UsageError.
+        """
         if not self.images:
             yield self
             return
         with private_spool() as spool:
             for image in self.images:
-                reporter.note(f"copying programs out of {image}")
+                reporter.note(f"copying binaries out of {image}")
                 copy_programs(image, (_ETCD, *_TOOLS, API_SERVER), spool.path)
-            found = {path.name: path for path in spool.path.iterdir()}
-            etcd = self.etcd or (spool.path if _ETCD in found else None)
-            yield replace(self, etcd=etcd, api_server=self.api_server or found.get(API_SERVER), images=())
+            extracted = {path.name: path for path in spool.path.iterdir()}
+            etcd = self.etcd or (spool.path if _ETCD in extracted else None)
+            yield replace(self, etcd=etcd, api_server=self.api_server or extracted.get(API_SERVER), images=())
 
     def to_send(self) -> dict[str, Path]:
-        """The files for a host, by their names there. They need not run on this laptop. Raises UsageError."""
+        """Return the files to upload to a host, keyed by their names on that host.
+
+        They need not be executable on the laptop. Raises UsageError if one is missing.
+        """
         files = {API_SERVER: self.api_server} if self.api_server else {}
         if self.api_server and not self.api_server.is_file():
-            raise UsageError(f"no program {self.api_server}: name it with --kube-apiserver")
+            raise UsageError(f"no binary {self.api_server}: name it with --kube-apiserver")
         if self.etcd:
             tool = next((name for name in _TOOLS if (self.etcd / name).is_file()), _TOOLS[0])
             for name in (tool, _ETCD):
                 if not (self.etcd / name).is_file():
-                    raise UsageError(f"no {name} in {self.etcd}: name the folder that has it with --etcd")
+                    raise UsageError(f"no {name} in {self.etcd}: name the directory that has it with --etcd")
                 files[name] = self.etcd / name
         return files
 
     def refuse_unfit(self, host: str) -> None:
-        """Raises UsageError if a file is missing, or if the keys would have to travel to that host."""
+        """Raise UsageError if a binary is missing, or if encryption keys would have to be sent to the host."""
         self.to_send()
         if self.encryption and not self.encryption.startswith(f"{host}:/"):
             raise UsageError(f"keys are not sent to a host: name its own file, --encryption-config {host}:PATH")

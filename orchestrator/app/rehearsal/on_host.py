@@ -1,7 +1,8 @@
-"""`rehearse --on HOST`: a host restores the snapshot into a throw-away etcd, which serves it there.
+"""The `rehearse --on HOST` command: restore a snapshot into a temporary etcd on a host, and verify what it serves.
 
-All rehearsals on a host have one folder and are attempts at one run: each fences the earlier ones, and deletes what
-they have left. Once the host has begun, it needs nobody: it ends within its time limit, and deletes what it was sent.
+All rehearsals on a host share one directory and count as attempts of one run. Each attempt therefore fences (locks
+out) the earlier ones, and deletes their leftovers. Once a rehearsal has started, it does not depend on the laptop: it
+ends within its time limit and deletes the uploaded files.
 """
 
 from __future__ import annotations
@@ -38,40 +39,51 @@ from orchestrator.ports import HostReadError, Remote
 
 RUN, PREPARE, SERVE, REMOVE = "rehearsal", "rehearse.prepare", "rehearse.serve", "rehearse.remove"
 _SETTLE_S = 60.0
-"""An earlier rehearsal whose laptop is gone ends by itself; a small one within that time."""
+"""How long to wait for an earlier rehearsal. An abandoned one ends by itself, within this time if it is small."""
 
 
-async def rehearse_on(cluster: Cluster, host: str, source: Located, chosen: RehearsalPrograms) -> Rehearsal:
-    """Send the file and the chosen programs, and have the host serve it. Raises OrchestratorError."""
+async def rehearse_on(cluster: Cluster, host: str, source: Located, binaries: RehearsalPrograms) -> Rehearsal:
+    """Upload the snapshot and the chosen binaries to a host, and rehearse there. Raises OrchestratorError."""
     cluster.reporter.note(f"reading {source.address}")
     reader = ContentsReader()
     facts = (await asyncio.to_thread(open_snapshot, source.path, reader, allow_unhashed=True)).facts
-    remote, contents = await _log_in(cluster, host), reader.result()
-    own, server = await _look_at_host(cluster, host)
-    encryption = chosen.encryption.removeprefix(f"{host}:") or server.encryption
-    api = (
-        _api_values(contents, encryption, server.api_flags if server.is_installed else None) if chosen.needs_api else {}
+    remote, contents = await _connect_host(cluster, host), reader.result()
+    host_values, server = await _observe_host(cluster, host)
+    encryption = binaries.encryption.removeprefix(f"{host}:") or server.encryption
+    api_values = (
+        _api_values(contents, encryption, server.api_flags if server.is_installed else None)
+        if binaries.needs_api
+        else {}
     )
-    there = _There(cluster, remote, await _settle(remote))
+    workdir = _RemoteWorkdir(cluster, remote, await _start_attempt(remote))
     try:
-        await _prepare(there, facts, own, chosen)
-        await there.send(source.path, "snapshot.db", facts.sha256)
+        await _prepare(workdir, facts, host_values, binaries)
+        await workdir.upload(source.path, "snapshot.db", facts.sha256)
     except BaseException:
-        await there.remove()
+        await workdir.remove()
         raise
-    cluster.reporter.note(f"restoring and serving it on {host}" + (", with an API server" if api else ""))
-    limit_s = 2 * within_s(facts.size_bytes) + api_rehearsal.READY_S if api else within_s(facts.size_bytes)
-    values = {**own, "unhashed": "false" if facts.hashed else "true", "seconds": f"{limit_s:.0f}"}
-    said = await there.act(SERVE, 2 * limit_s, {**values, "options": (), **api})
+    cluster.reporter.note(
+        f"restoring and serving the snapshot on {host}" + (", with an API server" if api_values else "")
+    )
+    limit_s = 2 * within_s(facts.size_bytes) + api_rehearsal.READY_S if api_values else within_s(facts.size_bytes)
+    values = {**host_values, "unhashed": "false" if facts.hashed else "true", "seconds": f"{limit_s:.0f}"}
+    log = await workdir.run_step(SERVE, 2 * limit_s, {**values, "options": (), **api_values})
     try:
-        found = read_rehearsal(facts, host, said)
-        return replace(found, api=api_rehearsal.read_listed(contents, await there.listed())) if api else found
+        rehearsal = read_rehearsal(facts, host, log)
+        return (
+            replace(rehearsal, api=api_rehearsal.read_listed(contents, await workdir.read_listing()))
+            if api_values
+            else rehearsal
+        )
     except (AnswerError, HostReadError) as error:
         raise OrchestratorError(f"{host}: {error}") from error
 
 
 def _api_values(contents: Contents, encryption: str, api_flags: tuple[str, ...] | None) -> Values:
-    """What a host needs to start an API server, and to list the objects. Raises UsageError if it lacks the keys."""
+    """Return the script values for starting an API server and listing the objects.
+
+    Raises UsageError if objects are encrypted and there is no encryption configuration.
+    """
     if not encryption:
         api_rehearsal.refuse_encrypted(contents)
     return {
@@ -81,53 +93,58 @@ def _api_values(contents: Contents, encryption: str, api_flags: tuple[str, ...] 
     }
 
 
-async def _prepare(there: _There, facts: SnapshotFacts, own: Values, chosen: RehearsalPrograms) -> None:
-    """Send the programs, and have the host check them and its room. Raises OrchestratorError."""
-    programs = chosen.to_send()
-    for name, path in programs.items():
-        await there.send(path, name)
-    memory_bytes = facts.size_bytes + LOG_BYTES + api_rehearsal.MEMORY_BYTES * chosen.needs_api
-    room = {"disk_kb": str((2 * facts.size_bytes + LOG_BYTES) >> 10), "memory_kb": str(memory_bytes >> 10)}
-    api = "yes" if chosen.needs_api else ""
-    await there.act(PREPARE, MARK_S, {**room, **own, "api": api, "brought": tuple(programs)})
+async def _prepare(
+    workdir: _RemoteWorkdir, facts: SnapshotFacts, host_values: Values, binaries: RehearsalPrograms
+) -> None:
+    """Upload the binaries, and have the host check them and its free disk space and memory.
+
+    Raises OrchestratorError.
+    """
+    files = binaries.to_send()
+    for name, path in files.items():
+        await workdir.upload(path, name)
+    memory_bytes = facts.size_bytes + LOG_BYTES + api_rehearsal.MEMORY_BYTES * binaries.needs_api
+    requirements = {"disk_kb": str((2 * facts.size_bytes + LOG_BYTES) >> 10), "memory_kb": str(memory_bytes >> 10)}
+    api = "yes" if binaries.needs_api else ""
+    await workdir.run_step(PREPARE, MARK_S, {**requirements, **host_values, "api": api, "brought": tuple(files)})
 
 
-class _There:
-    """The folder of this attempt on the host."""
+class _RemoteWorkdir:
+    """The rehearsal's directory on the host, as used by one attempt."""
 
     def __init__(self, cluster: Cluster, remote: Remote, attempt: str) -> None:
         self._cluster, self._remote, self._attempt = cluster, remote, attempt
-        self._folder = f"{cluster.inventory.host(remote.name).paths.state}/{RUN}"
+        self._directory = f"{cluster.inventory.host(remote.name).paths.state}/{RUN}"
 
-    async def send(self, path: Path, name: str, sha256: str = "") -> None:
-        """Copy a file there. Raises OrchestratorError."""
+    async def upload(self, path: Path, name: str, sha256: str = "") -> None:
+        """Upload a file to the directory. Raises OrchestratorError."""
         source, host = FileSource(path), self._remote.name
         self._cluster.reporter.note(f"copying {path.name} to {host}")
         outcome = await self._remote.push(
             source,
-            f"{self._folder}/{name}",
+            f"{self._directory}/{name}",
             sha256,
             self._attempt,
             lambda done: self._cluster.reporter.transfer_progress(host, done, source.size_bytes),
         )
-        self._refuse(outcome)
+        self._require_success(outcome)
 
-    async def act(self, step: str, limit_s: float, values: dict[str, str | tuple[str, ...]]) -> str:
-        """Run one step there, and return what it has printed. Raises OrchestratorError."""
+    async def run_step(self, step: str, limit_s: float, values: dict[str, str | tuple[str, ...]]) -> str:
+        """Run one step on the host, and return its output. Raises OrchestratorError."""
         script = Script(file=script_of(step), values=values, timeout_s=limit_s)
         outcome = await self._remote.run_action(step, self._attempt, self._cluster.command(script))
-        self._refuse(outcome)
+        self._require_success(outcome)
         return outcome.log
 
-    async def listed(self) -> str:
-        """What the API server has listed. Raises HostError."""
-        return await read_text(self._remote, f"{self._folder}/steps/{SERVE}/{self._attempt}/listed")
+    async def read_listing(self) -> str:
+        """Return the API server's listing of the objects. Raises HostReadError."""
+        return await read_text(self._remote, f"{self._directory}/steps/{SERVE}/{self._attempt}/listed")
 
     async def remove(self) -> None:
-        """Delete what was sent. If that fails, the next rehearsal on this host does it."""
+        """Delete the uploaded files. If this fails, the next rehearsal on the host deletes them."""
         await self._remote.run_action(REMOVE, self._attempt, self._cluster.command(Script(file=script_of(REMOVE))))
 
-    def _refuse(self, outcome: ActionOutcome) -> None:
+    def _require_success(self, outcome: ActionOutcome) -> None:
         if outcome.result is ActionResult.FAILED:
             raise RefusedError(f"no rehearsal on {self._remote.name}: {outcome.last_line}")
         if outcome.result is not ActionResult.DONE:
@@ -136,38 +153,43 @@ class _There:
             )
 
 
-async def _log_in(cluster: Cluster, host: str) -> Remote:
-    """The host, which may be a worker or a bastion. Raises UnreachableError or LoginError."""
+async def _connect_host(cluster: Cluster, host: str) -> Remote:
+    """Connect to a host, which may also be a worker or a bastion. Raises UnreachableError or LoginError."""
     await cluster.connect([host])
     if failure := cluster.opened.failures.get(host):
         refuse_silent({host: failure}, "repair the connection, or choose another host")
     return cluster.remotes[host]
 
 
-async def _look_at_host(cluster: Cluster, host: str) -> tuple[Values, ApiServerFacts]:
-    """The values by which a host finds its own etcd and API server, and that server's settings; empty
-    for what it lacks. Raises LockedError if a run holds the host."""
+async def _observe_host(cluster: Cluster, host: str) -> tuple[Values, ApiServerFacts]:
+    """Return the script values that locate the host's own etcd and API server, and the facts of that API server.
+
+    The values are empty for a component that the host lacks. Raises LockedError if a run holds the host.
+    """
     if cluster.inventory.host(host).role not in (Role.MASTER, Role.API):
         return {}, ApiServerFacts(is_installed=False)
-    seen = await cluster.observe({host})
-    refuse_claimed(seen)
-    refuse_ambiguous(seen)
-    etcd, api = seen.views[host].member.config, seen.views[host].api
+    observation = await cluster.observe({host})
+    refuse_claimed(observation)
+    refuse_ambiguous(observation)
+    etcd, api = observation.views[host].member.config, observation.views[host].api
     values: Values = {"member": etcd.member_path if etcd else "", "api_port": str(api.port) if api.is_installed else ""}
     return values, api
 
 
-async def _settle(remote: Remote) -> str:
-    """Fence an earlier rehearsal, and return the name of this attempt. Raises LockedError, OrchestratorError."""
+async def _start_attempt(remote: Remote) -> str:
+    """Fence any earlier rehearsal, and return the name of the new attempt.
+
+    Raises LockedError or OrchestratorError.
+    """
     attempt = new_attempt(1)
-    settled = await remote.settle(RUN, attempt, _SETTLE_S)
-    if settled.fenced_by:
-        attempt = new_attempt(number(settled.fenced_by) + 1)
-        settled = await remote.settle(RUN, attempt, _SETTLE_S)
-    if settled.busy_with:
-        raise LockedError(f"{remote.name} is busy with {settled.busy_with}: wait until that has ended", suggest_retry())
-    if not settled.ok:
+    result = await remote.settle(RUN, attempt, _SETTLE_S)
+    if result.fenced_by:
+        attempt = new_attempt(number(result.fenced_by) + 1)
+        result = await remote.settle(RUN, attempt, _SETTLE_S)
+    if result.busy_with:
+        raise LockedError(f"{remote.name} is busy with {result.busy_with}: wait until that has ended", suggest_retry())
+    if not result.ok:
         raise OrchestratorError(
-            f"no rehearsal on {remote.name}: {settled.detail or 'another one has begun'}", suggest_retry()
+            f"no rehearsal on {remote.name}: {result.detail or 'another one has started'}", suggest_retry()
         )
     return attempt

@@ -1,1 +1,1 @@
-"""Plan restores, joins and their undo."""
+"""Plan restores, joins and put-backs, and the runs that undo them."""

@@ -1,4 +1,7 @@
-"""Reads a snapshot, and finds the cost of a restore: compares its keys with those of a live member. Changes nothing."""
+"""Compute the cost of a restore, meaning the data that it loses, by comparing a snapshot with a live member.
+
+This changes nothing on the hosts.
+"""
 
 from __future__ import annotations
 
@@ -33,7 +36,12 @@ from orchestrator.kubernetes.nodes import NodesReader
 
 @dataclass(frozen=True, slots=True)
 class Costing:
-    """The cost of a restore. ``cost`` is saved with the plan; ``rows`` has it per namespace, with all wanted names."""
+    """The cost of a restore, as a summary and in detail.
+
+    Attributes:
+        cost: The summary that is saved with the plan.
+        rows: The cost by resource and namespace, with as many object names as were requested.
+    """
 
     cost: Cost
     rows: tuple[ResourceCost, ...] = ()
@@ -41,7 +49,7 @@ class Costing:
 
 @dataclass(frozen=True, slots=True)
 class ReadSnapshot:
-    """All that one pass over a snapshot file has read."""
+    """Everything that was collected in one pass over a snapshot file."""
 
     facts: SnapshotFacts
     contents: Contents
@@ -51,25 +59,30 @@ class ReadSnapshot:
 
 
 def read_snapshot(cluster: Cluster, path: Path, overrides: frozenset[str]) -> ReadSnapshot:
-    """Read the snapshot file, with progress on the screen. Raises UsageError or SnapshotError."""
+    """Read a snapshot file in one pass, showing progress. Raises UsageError or SnapshotError."""
     cluster.reporter.note(f"reading {path}")
     reader, index, nodes = ContentsReader(), KeyIndex(), NodesReader()
     with reading(path, cluster.reporter) as progress:
-        found = open_snapshot(path, reader, index, nodes, allow_unhashed="unhashed" in overrides, progress=progress)
+        snapshot = open_snapshot(path, reader, index, nodes, allow_unhashed="unhashed" in overrides, progress=progress)
     contents = reader.result()
     addresses = dict.fromkeys(contents.nodes, "") | {node.name: node.address for node in nodes.nodes}
     managed_by = tuple(sorted({node.managed_by for node in nodes.nodes if node.managed_by}))
-    facts = found.facts.model_copy(update=contents.origin | {"managed_by": managed_by})
-    return ReadSnapshot(facts, contents, index, found.keys, addresses)
+    facts = snapshot.facts.model_copy(update=contents.origin | {"managed_by": managed_by})
+    return ReadSnapshot(facts, contents, index, snapshot.keys, addresses)
 
 
 async def find_cost(
-    cluster: Cluster, read: ReadSnapshot, views: Mapping[str, HostFacts], *, every_name: bool = False
+    cluster: Cluster, scan: ReadSnapshot, facts_by_host: Mapping[str, HostFacts], *, every_name: bool = False
 ) -> Costing:
-    """Find the cost. Does not fail: if nothing can be compared, the cost has the reason."""
-    contents, member = read.contents, member_to_ask(views)
+    """Compute the cost of restoring a snapshot.
+
+    This never fails: if there is no live data to compare with, the returned cost gives the reason. With ``every_name``,
+    the rows name every affected object.
+    """
+    contents, member = scan.contents, member_to_ask(facts_by_host)
     now_s = cluster.clock.time()
-    end_s = now_s if member else last_write(views)[0] or now_s  # a cluster that is down has lost nothing since
+    # A cluster that is down has accepted no writes since its last one, so the lost period ends there.
+    end_s = now_s if member else last_write(facts_by_host)[0] or now_s
     cost = Cost(
         snapshot_clock_utc=contents.newest_renewal_utc,
         lost_s=lost_s(contents, end_s),
@@ -77,21 +90,21 @@ async def find_cost(
         counts=count_objects(contents, None),
     )
     if member is None:
-        return Costing(cost.model_copy(update={"reason": unseen(views)}))
-    comparison = Comparison(read.index, contents.prefix, read.facts.revision, every_name=every_name)
+        return Costing(cost.model_copy(update={"reason": unseen(facts_by_host)}))
+    comparison = Comparison(scan.index, contents.prefix, scan.facts.revision, every_name=every_name)
     try:
-        revision, keys = await read_live_keys(cluster, member, "comparing the snapshot with", comparison.add)
+        revision, key_count = await read_live_keys(cluster, member, "comparing the snapshot with", comparison.add)
     except AnswerError as error:
         reason = f"cannot read the live keys of {member.host}: {error}"
         return Costing(cost.model_copy(update={"reason": reason}))
     one_history, rows = comparison.result(revision)
-    found = {
+    comparison_fields = {
         "compared_with": member.host,
         "live_revision": revision,
-        "live_keys": keys,
+        "live_keys": key_count,
         "one_history": one_history,
         "resources": per_resource(rows),
         "counts": count_objects(contents, rows),
         "returning_volumes": returning_volumes(rows, contents),
     }
-    return Costing(cost.model_copy(update=found), rows)
+    return Costing(cost.model_copy(update=comparison_fields), rows)

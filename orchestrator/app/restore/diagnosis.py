@@ -1,4 +1,4 @@
-"""The use case of `check`: run the preflight checks, and decide what the operator should do next."""
+"""The `check` command: run the preflight checks, and decide what the operator should do next."""
 
 from __future__ import annotations
 
@@ -28,12 +28,12 @@ async def diagnose_cluster(
         from orchestrator.app.restore.cost import read_snapshot
         from orchestrator.app.restore.planning import check_options
 
-        contents = read_snapshot(cluster, snapshot.path, overrides)
-        facts, metadata, nodes = contents.facts, snapshot.facts, contents.nodes
+        scan = read_snapshot(cluster, snapshot.path, overrides)
+        facts, metadata, nodes = scan.facts, snapshot.facts, scan.nodes
         plan_options = check_options(cluster.inventory, snapshot.address, sorted(overrides), take_over)
         plan_options += ["--identity", str(identity)] if identity else []
     method = checking.method_of(checking.known_strategy(cluster, ""), None, take_over)
-    checked = await checking.check(
+    preflight = await checking.check(
         cluster, facts, overrides, method, kept_facts=metadata, nodes=nodes, all_must_answer=False
     )
-    return await checking.diagnosed(cluster, checked, plan_options, compare_data=compare_data)
+    return await checking.diagnosed(cluster, preflight, plan_options, compare_data=compare_data)

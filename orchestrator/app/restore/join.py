@@ -1,4 +1,4 @@
-"""`join`: lets one master's member join the others, a new one or one that has failed."""
+"""The `join` command: add the etcd member of a new or failed master to the running cluster."""
 
 from __future__ import annotations
 
@@ -22,70 +22,84 @@ from orchestrator.engine.host_file import read_text
 from orchestrator.errors import RefusedError
 from orchestrator.ports import HostReadError
 
-_OF_RESTORES = frozenset(("quorum-healthy", "volumes-policy", "left-out", "unknown-member"))
-"""Checks for a restore alone: a join needs a healthy quorum, and does not touch persistent volumes."""
+_RESTORE_ONLY_CHECKS = frozenset(("quorum-healthy", "volumes-policy", "left-out", "unknown-member"))
+"""The checks that apply only to a restore. A join needs a healthy quorum and does not touch persistent volumes."""
 
 
 async def plan_join(cluster: Cluster, host: str, overrides: frozenset[str], etcd: Path | None = None) -> Plan:
-    """The plan of a join; changes nothing. Raises OrchestratorError if a check blocks or the host does not answer."""
-    brought = tool_file(etcd) if etcd else None
-    cluster = await _with_carriers(cluster, host)
-    masters = [it.name for it in cluster.inventory.masters]
-    checked = await checking.check(cluster, None, overrides | _OF_RESTORES, checking.without_tool(cluster))
-    refusals.refuse_claimed(checked.seen)
-    views = {name: checked.seen.views[name] for name in masters}
+    """Plan the join of ``host``, without changing anything.
+
+    ``etcd`` is a binary to upload. Raises OrchestratorError if a check blocks or the host is unreachable.
+    """
+    tool = tool_file(etcd) if etcd else None
+    cluster = await _restrict_to_participants(cluster, host)
+    masters = [master.name for master in cluster.inventory.masters]
+    preflight = await checking.check(cluster, None, overrides | _RESTORE_ONLY_CHECKS, checking.without_tool(cluster))
+    refusals.refuse_claimed(preflight.seen)
+    facts_by_host = {name: preflight.seen.views[name] for name in masters}
     aided = cluster.distro.aided
-    own = tuple(overridden(finding, overrides) for finding in check_join(views, host, aided=aided))
-    own += tuple(room_to_join(cluster.inventory.host(host), views, aided=aided))
-    findings = own + _of_masters(checked.findings, masters)
+    join_findings = tuple(overridden(finding, overrides) for finding in check_join(facts_by_host, host, aided=aided))
+    join_findings += tuple(room_to_join(cluster.inventory.host(host), facts_by_host, aided=aided))
+    findings = join_findings + _relevant_findings(preflight.findings, masters)
     refusals.refuse_blocked(findings)
     run = new_run(cluster.clock)
-    phases = Join(cluster.inventory, views, cluster.distro, run, laptop(), host, brought).phases()
-    copied = max(view.volume.database_bytes or view.volume.data_bytes for name, view in views.items() if name != host)
+    phases = Join(cluster.inventory, facts_by_host, cluster.distro, run, laptop(), host, tool).phases()
+    copy_bytes = max(
+        facts.volume.database_bytes or facts.volume.data_bytes for name, facts in facts_by_host.items() if name != host
+    )
     return plan_with_header(
         cluster,
         "join",
         run,
-        views,
+        facts_by_host,
         phases,
-        brief(RESTART_S + copied // COPY_BYTES_PER_S, 0 if aided else views[host].volume.database_bytes),
-        tool=brought,
-        relay=await find_relay(cluster, views),
+        brief(RESTART_S + copy_bytes // COPY_BYTES_PER_S, 0 if aided else facts_by_host[host].volume.database_bytes),
+        tool=tool,
+        relay=await find_relay(cluster, facts_by_host),
         overrides=tuple(sorted(overrides)),
         findings=findings,
         lost=(f"the data of the member on {host}, if it has any: it gets the others' data",),
     )
 
 
-async def _with_carriers(cluster: Cluster, host: str) -> Cluster:
-    """The cluster of this master and of those that take it in. Others may be lost, or join later."""
-    masters = [it.name for it in cluster.inventory.masters]
+async def _restrict_to_participants(cluster: Cluster, host: str) -> Cluster:
+    """Return the cluster with only the joining master and the masters that form the quorum.
+
+    The remaining masters are left out, because they may be lost or may join later.
+    """
+    masters = [master.name for master in cluster.inventory.masters]
     cluster.inventory.master(host)
-    seen = await cluster.observe(masters, all_must_answer=False)
-    others = carriers(seen.views, host)
-    if others and host in seen.views:
-        _refuse_new_machine(cluster, seen.views[host], others)
-    return cluster.leave_out([name for name in masters if name not in (host, *others)]) if others else cluster
+    observation = await cluster.observe(masters, all_must_answer=False)
+    quorum_masters = carriers(observation.views, host)
+    if quorum_masters and host in observation.views:
+        _require_etcd_config(cluster, observation.views[host], quorum_masters)
+    return (
+        cluster.leave_out([name for name in masters if name not in (host, *quorum_masters)])
+        if quorum_masters
+        else cluster
+    )
 
 
-def _refuse_new_machine(cluster: Cluster, view: HostFacts, others: tuple[str, ...]) -> None:
-    """Raises RefusedError if a machine has no configuration of etcd: that comes from what installs it."""
-    if view.member.config is None and not view.pods:
-        how = cluster.distro.new_master.format(new=view.host, other=others[0])
-        raise RefusedError(f"{view.host} has no configuration of etcd: {how}")
+def _require_etcd_config(cluster: Cluster, facts: HostFacts, others: tuple[str, ...]) -> None:
+    """Raise RefusedError if the host has no etcd configuration, which the distribution's installer must create."""
+    if facts.member.config is None and not facts.pods:
+        remedy = cluster.distro.new_master.format(new=facts.host, other=others[0])
+        raise RefusedError(f"{facts.host} has no configuration of etcd: {remedy}")
 
 
 async def tell_result(cluster: Cluster, plan: Plan, host: str) -> None:
-    """Show the vendor agent's own result, in addition to our proof."""
+    """Show the result that the vendor's agent reported for the join, as a supplement to our own proof."""
     if not cluster.distro.aided:
         return
     (data,) = (fact.data for fact in plan.facts if fact.host == host)
     try:
-        said = await read_text(cluster.remotes[host], f"{data}/command-result")
+        result = await read_text(cluster.remotes[host], f"{data}/command-result")
     except HostReadError:
-        said = ""  # the proof does not depend on it
-    cluster.reporter.note(f"{host}: the pod answered: {printable(said) or 'nothing'}")
+        result = ""  # the proof does not depend on the agent's result
+    cluster.reporter.note(f"{host}: the pod reported: {printable(result) or 'nothing'}")
 
 
-def _of_masters(findings: tuple[Finding, ...], masters: list[str]) -> tuple[Finding, ...]:
-    return tuple(it for it in findings if it.name not in _OF_RESTORES and it.host in ("", *masters))
+def _relevant_findings(findings: tuple[Finding, ...], masters: list[str]) -> tuple[Finding, ...]:
+    return tuple(
+        finding for finding in findings if finding.name not in _RESTORE_ONLY_CHECKS and finding.host in ("", *masters)
+    )

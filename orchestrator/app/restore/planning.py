@@ -1,4 +1,4 @@
-"""`plan`: checks every host, and makes the plan of a restore. Changes nothing."""
+"""The `plan` command: check every host and build the plan of a restore, without changing anything."""
 
 from __future__ import annotations
 
@@ -34,8 +34,11 @@ from orchestrator.etcd.details import bumped
 
 @dataclass(frozen=True, slots=True)
 class Planned:
-    """A plan and its cost in detail. ``rows`` has the cost per namespace, with all wanted names; it is shown, not
-    saved."""
+    """A restore plan together with its detailed cost.
+
+    Attributes:
+        rows: The cost by resource and namespace, with the requested object names. It is shown but not saved.
+    """
 
     plan: Plan
     rows: tuple[ResourceCost, ...]
@@ -52,30 +55,33 @@ async def make_plan(
     every_name: bool = False,
     take_over: str = "",
 ) -> Planned:
-    """The plan of a restore, which may take over from another run. Raises OrchestratorError if none can be made."""
-    name = known_strategy(cluster, strategy)
-    brought = tool_file(tool) if tool else None
-    read = read_snapshot(cluster, source.path, overrides)
+    """Check the cluster and build the plan of a restore.
+
+    ``take_over`` names an unfinished run that this restore replaces. Raises OrchestratorError if no plan can be made.
+    """
+    strategy_name = known_strategy(cluster, strategy)
+    uploaded_tool = tool_file(tool) if tool else None
+    scan = read_snapshot(cluster, source.path, overrides)
     predecessor = await find_predecessor(cluster, take_over) if take_over else None
-    method = method_of(name, brought, take_over)
-    checked = await check(cluster, read.facts, overrides, method, kept_facts=source.facts, nodes=read.nodes)
-    await refuse_open_run(cluster, checked.seen, take_over)
+    method = method_of(strategy_name, uploaded_tool, take_over)
+    preflight = await check(cluster, scan.facts, overrides, method, kept_facts=source.facts, nodes=scan.nodes)
+    await refuse_open_run(cluster, preflight.seen, take_over)
     options = check_options(cluster.inventory, source.address, overrides, take_over)
-    refuse_blocked(checked.findings, options, method_options(name if strategy else "", brought))
-    # A left-out master may answer, too: the cost does not count it.
-    masters = {host.name: checked.seen.views[host.name] for host in cluster.inventory.masters}
+    refuse_blocked(preflight.findings, options, method_options(strategy_name if strategy else "", uploaded_tool))
+    # A master that is left out may have responded, but its data must not count toward the cost.
+    masters = {host.name: preflight.seen.views[host.name] for host in cluster.inventory.masters}
     relay, costing = await asyncio.gather(
-        find_relay(cluster, masters), find_cost(cluster, read, masters, every_name=every_name)
+        find_relay(cluster, masters), find_cost(cluster, scan, masters, every_name=every_name)
     )
-    plan = _plan_restore(cluster, source, read, checked, name, brought, relay)
+    plan = _plan_restore(cluster, source, scan, preflight, strategy_name, uploaded_tool, relay)
     if predecessor:
-        plan = take_over_from(predecessor, plan, cluster, checked.seen.views)
-    given = {"overrides": tuple(sorted(overrides)), "inventory_path": str(inventory_path), "cost": costing.cost}
-    return Planned(plan.model_copy(update=given), costing.rows)
+        plan = take_over_from(predecessor, plan, cluster, preflight.seen.views)
+    fields = {"overrides": tuple(sorted(overrides)), "inventory_path": str(inventory_path), "cost": costing.cost}
+    return Planned(plan.model_copy(update=fields), costing.rows)
 
 
 def check_options(inventory: Inventory, snapshot: str, overrides: Iterable[str], take_over: str) -> list[str]:
-    """The options with which `check`, `plan` and `restore` mean the same snapshot and hosts."""
+    """Return the command-line options that select this snapshot and these hosts for `check`, `plan` or `restore`."""
     options = ["--snapshot", snapshot, *(word for name in sorted(overrides) for word in ("--override", name))]
     options += [word for host in (*inventory.left_out, *inventory.skipped) for word in ("--without", host.name)]
     options += [word for name in inventory.gone for word in ("--gone", name)]
@@ -83,63 +89,59 @@ def check_options(inventory: Inventory, snapshot: str, overrides: Iterable[str],
 
 
 def method_options(strategy: str, tool: ToolFile | None) -> list[str]:
-    """The options with which `plan` and `restore` use the same strategy and tool."""
+    """Return the command-line options that select this strategy and tool for `plan` or `restore`."""
     return [*(("--strategy", "manual") if strategy == "manual" else ()), *(("--etcdutl", tool.path) if tool else ())]
 
 
 def _plan_restore(
     cluster: Cluster,
     source: Located,
-    read: ReadSnapshot,
-    checked: Checked,
+    scan: ReadSnapshot,
+    preflight: Checked,
     strategy: StrategyName,
     tool: ToolFile | None,
     relay: Relay,
 ) -> Plan:
-    inventory, views, run = cluster.inventory, checked.seen.views, new_run(cluster.clock)
-    masters = masters_of(inventory, views, run)
-    amount = bump_amount(inventory, views, method_of(strategy, tool), read.facts)
-    bump = bumped(read.keys, amount) if amount else None
-    strategy_plan = strategy_of(strategy, read.facts, masters, cluster.distro, run, tool, source.origin, bump)
-    members = restored_members(inventory, views, strategy)
+    inventory, facts_by_host, run = cluster.inventory, preflight.seen.views, new_run(cluster.clock)
+    masters = masters_of(inventory, facts_by_host, run)
+    amount = bump_amount(inventory, facts_by_host, method_of(strategy, tool), scan.facts)
+    bump = bumped(scan.keys, amount) if amount else None
+    strategy_plan = strategy_of(strategy, scan.facts, masters, cluster.distro, run, tool, source.origin, bump)
+    members = restored_members(inventory, facts_by_host, strategy)
     return plan_with_header(
         cluster,
         "restore",
         run,
-        views,
-        Restore(inventory, views, cluster.distro, strategy_plan, run, laptop(), relay).phases(),
-        estimate(inventory, read.facts, views, strategy, origin=source.origin, relay=relay),
+        facts_by_host,
+        Restore(inventory, facts_by_host, cluster.distro, strategy_plan, run, laptop(), relay).phases(),
+        estimate(inventory, scan.facts, facts_by_host, strategy, origin=source.origin, relay=relay),
         strategy=strategy,
         token=token_of(run) if strategy == "manual" else "",
         tool=tool,
         bump=bump,
         members=members,
         relay=relay,
-        snapshot=read.facts,
+        snapshot=scan.facts,
         snapshot_path=source.address,
-        findings=(*checked.findings, *other_machines(inventory, read.contents)),
+        findings=(*preflight.findings, *other_machines(inventory, scan.contents)),
         lost=(
-            *lost(read.facts, views),
-            *tenants_lost(read.contents.tenants),
+            *lost(scan.facts, facts_by_host),
+            *tenants_lost(scan.contents.tenants),
             *never_start(inventory, strategy, members),
         ),
-        volumes=read.contents.volumes,
+        volumes=scan.contents.volumes,
     )
 
 
 def tool_file(path: Path) -> ToolFile:
-    """Hash a binary that the operator brings. Raises UsageError."""
+    """Describe a local binary that will be uploaded: its path, sha256, size and version. Raises UsageError."""
     try:
         with path.open("rb") as file:
             return ToolFile(
-                path=_absolute(path),
+                path=str(path.absolute()),
                 sha256=hashlib.file_digest(file, "sha256").hexdigest(),
                 size_bytes=path.stat().st_size,
                 version=tool_version(path),
             )
     except OSError as error:
         raise UsageError(f"cannot read {path}: {error.strerror}", suggest_external("ls", "-l", str(path))) from error
-
-
-def _absolute(path: Path) -> str:
-    return str(path.absolute())

@@ -1,4 +1,4 @@
-"""`put-back`: writes the files of an archive to the masters that lack them, and undoes that."""
+"""The `put-back` command and its undo: restore the masters' files from an archive of `backup --with-secrets`."""
 
 from __future__ import annotations
 
@@ -34,13 +34,18 @@ from orchestrator.core.plans.services import units_of
 from orchestrator.core.plans.steps import look
 from orchestrator.errors import RefusedError, suggest_command
 
-_RUNS = ("active", "activating", "reloading")
+_RUNNING_STATES = ("active", "activating", "reloading")
 
 
 @dataclass(frozen=True, slots=True)
 class PutBackPlan:
-    """The difference by master and path, and the plan; None if nothing differs. ``without`` are masters that the
-    archive does not have."""
+    """The plan of a put-back, and the differences that it is based on.
+
+    Attributes:
+        plan: The plan, or None if no file differs.
+        states: How each file compares with the archive, by master and path.
+        not_in_archive: The masters for which the archive has no files.
+    """
 
     plan: Plan | None
     states: Mapping[str, Mapping[str, FileState]]
@@ -48,60 +53,66 @@ class PutBackPlan:
 
 
 async def plan_put_back(cluster: Cluster, address: str, inventory_path: Path) -> PutBackPlan:
-    """The plan to write the files that the masters lack, or have otherwise. Changes nothing. Raises RefusedError for
-    another cluster's archive, and while the control plane runs where files would change."""
+    """Plan to write the archived files that are missing or different on the masters, without changing anything.
+
+    Raises RefusedError if the archive is from another cluster, or if the control plane is running on a host whose
+    files would change.
+    """
     archive = await open_archive(address, cluster)
     if archive.about.cluster != cluster.inventory.cluster:
         raise RefusedError(f"{address} is of cluster {archive.about.cluster}, not of {cluster.inventory.cluster}")
     cluster.refuse_silent_masters()
     names = [host.name for host in cluster.inventory.stopped]
-    seen = await cluster.observe(names)
-    refusals.refuse_claimed(seen)
-    states, changes = await _compare(cluster, archive, seen.views)
-    without = tuple(name for name in names if name not in archive.files)
+    observation = await cluster.observe(names)
+    refusals.refuse_claimed(observation)
+    states, changes = await _compare_hosts(cluster, archive, observation.views)
+    not_in_archive = tuple(name for name in names if name not in archive.files)
     if not changes:
-        return PutBackPlan(None, states, without)
-    run, sent = new_run(cluster.clock), sum(change.archive.size_bytes for change in changes.values())
+        return PutBackPlan(None, states, not_in_archive)
+    run, upload_bytes = new_run(cluster.clock), sum(change.archive.size_bytes for change in changes.values())
     phases = PutBack(cluster.inventory, changes, run, laptop()).phases()
-    estimate = brief(10).model_copy(update={"upload_bytes": sent})
+    estimate = brief(10).model_copy(update={"upload_bytes": upload_bytes})
     paths = {"snapshot_path": archive.address, "inventory_path": str(inventory_path)}
-    plan = plan_with_header(cluster, "put-back", run, seen.views, phases, estimate)
-    return PutBackPlan(plan.model_copy(update=paths), states, without)
+    plan = plan_with_header(cluster, "put-back", run, observation.views, phases, estimate)
+    return PutBackPlan(plan.model_copy(update=paths), states, not_in_archive)
 
 
-async def _compare(
-    cluster: Cluster, archive: Archive, views: Mapping[str, HostFacts]
+async def _compare_hosts(
+    cluster: Cluster, archive: Archive, facts_by_host: Mapping[str, HostFacts]
 ) -> tuple[dict[str, dict[str, FileState]], dict[str, Change]]:
-    """The state of every path, and what the masters get. Raises RefusedError."""
+    """Compare the hosts with the archive. Return the state of each path, and the change for each host that needs one.
+
+    Raises RefusedError.
+    """
     hosts = [host for host in cluster.inventory.stopped if host.name in archive.files]
-    found = await asyncio.gather(*(_look(cluster, host, archive.files[host.name]) for host in hosts))
+    host_states = await asyncio.gather(*(_read_host_state(cluster, host, archive.files[host.name]) for host in hosts))
     states, changes = dict[str, dict[str, FileState]](), dict[str, Change]()
-    for host, state in zip(hosts, found, strict=True):
+    for host, state in zip(hosts, host_states, strict=True):
         files = archive.files[host.name]
-        _refuse_foreign(host, archive, state)
+        _require_same_cluster(host, archive, state)
         states[host.name] = compare(files, state)
         if paths := changed(states[host.name]):
-            _refuse_unready(cluster, host, views[host.name], state)
-            changes[host.name] = _change(cluster, host, files, paths)
+            _require_ready_host(cluster, host, facts_by_host[host.name], state)
+            changes[host.name] = _describe_change(cluster, host, files, paths)
     return states, changes
 
 
-async def _look(cluster: Cluster, host: Host, files: tuple[HostFile, ...]) -> HostState:
-    """What the host has at these paths. Raises RefusedError."""
+async def _read_host_state(cluster: Cluster, host: Host, files: tuple[HostFile, ...]) -> HostState:
+    """Query the host for the current state of the archived files. Raises RefusedError."""
     users = " ".join(sorted({file.user for file in files if file.user}))
     groups = " ".join(sorted({file.group for file in files if file.group}))
     values: Values = {"users": users, "groups": groups, "paths": tuple(file.path for file in files)}
     output = await cluster.query(host.name, look("observe/files.sh", values))
     if output.exit_code != 0:
-        why = output.detail or output.stderr.decode("utf-8", "replace").strip()
-        raise RefusedError(f"{host.name}: cannot compare its files: {why}", suggest_command("check"))
+        reason = output.detail or output.stderr.decode("utf-8", "replace").strip()
+        raise RefusedError(f"{host.name}: cannot compare its files: {reason}", suggest_command("check"))
     state = parse_state(output.text)
     if path := in_the_way(files, state):
-        raise RefusedError(f"{host.name}: {path} is a folder in the archive, but not on this host: move it away")
+        raise RefusedError(f"{host.name}: {path} is a directory in the archive, but not on this host: move it away")
     return state
 
 
-def _refuse_foreign(host: Host, archive: Archive, state: HostState) -> None:
+def _require_same_cluster(host: Host, archive: Archive, state: HostState) -> None:
     if path := foreign_file(archive.about, state):
         raise RefusedError(
             f"{host.name} belongs to another cluster: its {path} is not in {archive.address}; if that cluster is no "
@@ -109,15 +120,15 @@ def _refuse_foreign(host: Host, archive: Archive, state: HostState) -> None:
         )
 
 
-def _refuse_unready(cluster: Cluster, host: Host, view: HostFacts, state: HostState) -> None:
-    """Raises RefusedError if the host would start an empty cluster as soon as the files are there, or lacks a user."""
-    _refuse_running(cluster, host, view)
+def _require_ready_host(cluster: Cluster, host: Host, facts: HostFacts, state: HostState) -> None:
+    """Raise RefusedError if the files would make the host start an empty cluster, or if it lacks a user or group."""
+    _require_stopped(cluster, host, facts)
     if state.lacks:
         raise RefusedError(f"{host.name} has no {' and no '.join(state.lacks)}: install the packages first")
 
 
-def _refuse_running(cluster: Cluster, host: Host, view: HostFacts) -> None:
-    running = [unit for unit in starters(cluster, host) if view.machine.units.get(unit) in _RUNS]
+def _require_stopped(cluster: Cluster, host: Host, facts: HostFacts) -> None:
+    running = [unit for unit in starters(cluster, host) if facts.machine.units.get(unit) in _RUNNING_STATES]
     if running:
         raise RefusedError(
             f"{host.name}: {' and '.join(running)} could start etcd without its data; run there: "
@@ -126,36 +137,42 @@ def _refuse_running(cluster: Cluster, host: Host, view: HostFacts) -> None:
 
 
 def starters(cluster: Cluster, host: Host) -> tuple[str, ...]:
-    """The units that start the control plane. The container runtime may run: it starts nothing without them."""
+    """Return the systemd units that start the control plane on a host.
+
+    The container runtime is not among them: it may keep running, because it starts nothing without these units.
+    """
     runtimes = (host.units.runtime_socket, f"{host.units.runtime}.service")
     return tuple(unit for unit in units_of(cluster.distro, host) if unit not in runtimes)
 
 
-def _change(cluster: Cluster, host: Host, files: tuple[HostFile, ...], paths: tuple[str, ...]) -> Change:
+def _describe_change(cluster: Cluster, host: Host, files: tuple[HostFile, ...], paths: tuple[str, ...]) -> Change:
     content = write_files(files)
-    sent = FileFacts(size_bytes=len(content), sha256=hashlib.sha256(content).hexdigest())
-    return Change(sent, paths, starters(cluster, host), any(file.label for file in files))
+    archive_facts = FileFacts(size_bytes=len(content), sha256=hashlib.sha256(content).hexdigest())
+    return Change(archive_facts, paths, starters(cluster, host), any(file.label for file in files))
 
 
 async def plan_undo_put_back(
-    cluster: Cluster, kind: str, undone: Plan, views: Mapping[str, HostFacts], run: str
+    cluster: Cluster, kind: str, undone: Plan, facts_by_host: Mapping[str, HostFacts], run: str
 ) -> Plan:
-    """The plan that puts the old files back, or with `finish` deletes them. Raises RefusedError."""
+    """Plan the undo of a put-back: restore the files that it replaced or, for `finish`, delete their saved copies.
+
+    Raises RefusedError.
+    """
     units = {host.name: starters(cluster, host) for host in cluster.inventory.stopped}
     undo = UndoPutBack(cluster.inventory, units, undone.run, run, laptop())
     if kind == "finish":
-        return plan_with_header(cluster, "finish", run, views, undo.finish(), brief(5), undoes=undone.run)
+        return plan_with_header(cluster, "finish", run, facts_by_host, undo.finish(), brief(5), undoes=undone.run)
     if kind == "unlock":
         raise RefusedError(f"run {undone.run} writes files: abort it instead", suggest_command("abort", undone.run))
-    await asyncio.gather(*(_refuse_finished(cluster, host, undone.run) for host in cluster.inventory.stopped))
+    await asyncio.gather(*(_require_unfinished(cluster, host, undone.run) for host in cluster.inventory.stopped))
     for host in cluster.inventory.stopped:
-        _refuse_running(cluster, host, views[host.name])
-    return plan_with_header(cluster, "abort", run, views, undo.undo(), brief(5), undoes=undone.run)
+        _require_stopped(cluster, host, facts_by_host[host.name])
+    return plan_with_header(cluster, "abort", run, facts_by_host, undo.undo(), brief(5), undoes=undone.run)
 
 
-async def _refuse_finished(cluster: Cluster, host: Host, run: str) -> None:
-    mark = look("observe/is_finished.sh", {"state": host.paths.state, "run": run})
-    if (await cluster.query(host.name, mark)).exit_code == 0:
+async def _require_unfinished(cluster: Cluster, host: Host, run: str) -> None:
+    script = look("observe/is_finished.sh", {"state": host.paths.state, "run": run})
+    if (await cluster.query(host.name, script)).exit_code == 0:
         raise RefusedError(
             f"run {run} is finished: its old files on {host.name} are deleted", suggest_command("status", run)
         )

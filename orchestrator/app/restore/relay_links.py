@@ -1,4 +1,4 @@
-"""Examines, before a plan is made, how masters can send files to each other. Changes nothing."""
+"""Find out, before planning, how the masters can send files to each other. This changes nothing on the hosts."""
 
 from __future__ import annotations
 
@@ -12,24 +12,31 @@ from orchestrator.core.model.call import Script
 from orchestrator.core.transfer.relay import Relay, key_kind, parse_transfer_facts, relay_of
 
 
-async def find_relay(cluster: Cluster, views: Mapping[str, HostFacts]) -> Relay:
-    """Ask every master for its programs, and for the host keys that the others show it. A master that does not answer
-    sends nothing to others; that does not prevent a plan."""
+async def find_relay(cluster: Cluster, facts_by_host: Mapping[str, HostFacts]) -> Relay:
+    """Query each master for its transfer tools, and for the host keys that the other masters present to it.
+
+    A master that does not respond will not forward files, but it does not prevent a plan.
+    """
     cluster.reporter.note("checking connections between masters")
     masters = cluster.inventory.masters
     keys = {host.name: cluster.public_key(host.name) for host in masters}
-    places = {host.name: ssh_places(host, views[host.name], cluster.ssh_port(host.name)) for host in masters}
-    asked = {
+    endpoints = {host.name: ssh_places(host, facts_by_host[host.name], cluster.ssh_port(host.name)) for host in masters}
+    peer_arguments = {
         host.name: tuple(
             word
             for other in masters
             if other.name != host.name and keys[other.name]
-            for address, port in places[other.name]
+            for address, port in endpoints[other.name]
             for word in (other.name, address, str(port), key_kind(keys[other.name]))
         )
         for host in masters
     }
-    scripts = {name: Script(file="observe/transfer.sh", values={"peers": words}) for name, words in asked.items()}
-    answers = await asyncio.gather(*(cluster.query(name, script) for name, script in scripts.items()))
-    facts = {name: parse_transfer_facts(answer.text) for name, answer in zip(asked, answers, strict=True)}
-    return relay_of(facts, places, keys)
+    scripts = {
+        name: Script(file="observe/transfer.sh", values={"peers": arguments})
+        for name, arguments in peer_arguments.items()
+    }
+    outputs = await asyncio.gather(*(cluster.query(name, script) for name, script in scripts.items()))
+    transfer_facts = {
+        name: parse_transfer_facts(output.text) for name, output in zip(peer_arguments, outputs, strict=True)
+    }
+    return relay_of(transfer_facts, endpoints, keys)

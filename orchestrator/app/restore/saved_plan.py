@@ -1,4 +1,4 @@
-"""A plan in a file: written, read back, and refused when it is stale."""
+"""Save a plan to a file, read it back, and refuse to run it if it is stale."""
 
 from __future__ import annotations
 
@@ -21,56 +21,65 @@ from orchestrator.frozen import canonical_json
 
 
 async def refuse_stale(cluster: Cluster, plan: Plan) -> None:
-    """Raises NotConfirmedError if a fact that a saved plan depends on has changed, RefusedError if a check blocks."""
+    """Check that a saved plan is still valid for the cluster.
+
+    Raises NotConfirmedError if the plan was already used or a fact that it depends on has changed, and RefusedError if
+    a check blocks.
+    """
     if not plan.can_run:
         raise NotConfirmedError(
             "the saved plan is stale, make a new one: release e244001 made it, and this release cannot run its steps",
-            _plan_again(plan),
+            _suggest_new_plan(plan),
         )
     method = method_of(plan.strategy, plan.tool, plan.undoes)
     if plan.undoes:
         await find_predecessor(cluster, plan.undoes)
-    checked = await check(cluster, plan.snapshot, frozenset(plan.overrides), method)
-    for name, view in checked.seen.views.items():
-        if plan.run in view.markers.attempts:
+    preflight = await check(cluster, plan.snapshot, frozenset(plan.overrides), method)
+    for name, facts in preflight.seen.views.items():
+        if plan.run in facts.markers.attempts:
             raise NotConfirmedError(
                 f"plan already used: run {plan.run} exists on {name}", suggest_command("status", plan.run)
             )
-    refuse_claimed(checked.seen, plan.undoes)
-    refuse_blocked(checked.findings)
-    changed = _changes(cluster, plan, facts_of(cluster.inventory, checked.seen.views))
-    if why := why_stale(plan.bump, plan.inventory, checked.seen.views, method):
-        changed.append(why)
-    if changed:
-        raise NotConfirmedError(f"the saved plan is stale, make a new one: {'; '.join(changed)}", _plan_again(plan))
+    refuse_claimed(preflight.seen, plan.undoes)
+    refuse_blocked(preflight.findings)
+    changes = _describe_changes(cluster, plan, facts_of(cluster.inventory, preflight.seen.views))
+    if reason := why_stale(plan.bump, plan.inventory, preflight.seen.views, method):
+        changes.append(reason)
+    if changes:
+        raise NotConfirmedError(
+            f"the saved plan is stale, make a new one: {'; '.join(changes)}", _suggest_new_plan(plan)
+        )
 
 
-def _plan_again(plan: Plan) -> NextStep:
+def _suggest_new_plan(plan: Plan) -> NextStep:
     options = check_options(plan.inventory, plan.snapshot_path, plan.overrides, plan.undoes)
     options += method_options(plan.strategy, plan.tool)
     return suggest_command("plan", *options)
 
 
-def _changes(cluster: Cluster, plan: Plan, now: tuple[MasterFacts, ...]) -> list[str]:
-    changed = []
-    if _reach(plan) != _reach(plan.model_copy(update={"inventory": cluster.inventory})):
-        changed.append("the inventory changed")
+def _describe_changes(cluster: Cluster, plan: Plan, current_facts: tuple[MasterFacts, ...]) -> list[str]:
+    changes = []
+    if _comparable_inventory(plan) != _comparable_inventory(plan.model_copy(update={"inventory": cluster.inventory})):
+        changes.append("the inventory changed")
     for name, key in plan.host_keys.items():
         if name in cluster.remotes and cluster.host_key(name) != key:
-            changed.append(f"{name}: another host key")
-    before = {fact.host: fact for fact in plan.facts}
-    for fact in now:
-        was = before.get(fact.host)
-        if was is None:
-            changed.append(f"{fact.host} is new")
+            changes.append(f"{name}: another host key")
+    planned_by_host = {current.host: current for current in plan.facts}
+    for current in current_facts:
+        planned = planned_by_host.get(current.host)
+        if planned is None:
+            changes.append(f"{current.host} is new")
             continue
-        names = [name for name in MasterFacts.model_fields if getattr(was, name) != getattr(fact, name)]
-        changed += [f"{fact.host}: {name} changed" for name in names]
-    return changed
+        names = [name for name in MasterFacts.model_fields if getattr(planned, name) != getattr(current, name)]
+        changes += [f"{current.host}: {name} changed" for name in names]
+    return changes
 
 
-def _reach(plan: Plan) -> str:
-    """The inventory without what may differ: paths on the laptop, and what the hosts report (Node, kubeconfig)."""
+def _comparable_inventory(plan: Plan) -> str:
+    """Return the plan's inventory as canonical JSON, without the fields that may differ between laptops or probes.
+
+    These are the paths on the laptop, and the Node name and kubeconfig that each host reports.
+    """
     varying = {"key": None, "known_hosts": (), "config": None, "node": ""}
     hosts = tuple(
         host.model_copy(update={**varying, "paths": host.paths.model_copy(update={"kubeconfig": ""})})
@@ -80,23 +89,23 @@ def _reach(plan: Plan) -> str:
 
 
 def write_plan(plan: Plan, path: Path) -> None:
-    """Saves a plan, readable by its owner only. Raises UsageError."""
-    _write(path, plan.text.decode() + "\n", "plan")
+    """Save a plan to a file that only its owner can read. Raises UsageError."""
+    _write_private(path, plan.text.decode() + "\n", "plan")
 
 
 def write_runbook(plan: Plan, path: Path) -> None:
-    """Saves the plan as a page of commands to type, readable by its owner only. Raises UsageError."""
+    """Save a plan as a page of commands to type by hand, in a file that only its owner can read. Raises UsageError."""
     from orchestrator.core.report.runbook import runbook  # loads Jinja, which nothing else of `plan` needs
 
-    _write(path, runbook(plan, read_templates(), path.name), "runbook")
+    _write_private(path, runbook(plan, read_templates(), path.name), "runbook")
 
 
-def _write(path: Path, text: str, what: str) -> None:
+def _write_private(path: Path, text: str, description: str) -> None:
     try:
         path.touch(mode=0o600)
         path.write_text(text, encoding="utf-8")
     except OSError as error:
-        raise UsageError(f"cannot write the {what} to {path}: {error.strerror}") from error
+        raise UsageError(f"cannot write the {description} to {path}: {error.strerror}") from error
 
 
 def read_plan(path: Path) -> Plan:

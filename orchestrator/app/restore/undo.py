@@ -1,4 +1,7 @@
-"""Undoes a run: `abort`, `rollback`, `finish`, `unlock`. Each is a plan of its own, shown before it runs."""
+"""The commands that undo or close a run: `abort`, `rollback`, `finish` and `unlock`.
+
+Each of them is called an undo here. An undo is a run with its own plan, which is shown before it is executed.
+"""
 
 from __future__ import annotations
 
@@ -49,15 +52,20 @@ _PLANNERS: dict[Kind, Callable[[Undone], tuple[Phase, ...]]] = {
     "finish": finish.finish,
     "unlock": unlock.unlock,
 }
-_RESTORES, _ENDED = ("restore", "put-back"), ("restore", "rollback", "abort", "join", "put-back")
-_FITS: dict[Kind, tuple[str, ...]] = {"abort": _RESTORES, "rollback": _RESTORES, "finish": _ENDED}
-"""The kinds of run that each undo fits; any kind of run can be unlocked."""
+_REVERSIBLE, _FINISHABLE = ("restore", "put-back"), ("restore", "rollback", "abort", "join", "put-back")
+_APPLIES_TO: dict[Kind, tuple[str, ...]] = {"abort": _REVERSIBLE, "rollback": _REVERSIBLE, "finish": _FINISHABLE}
+"""The kinds of run that each undo applies to. `unlock` is not listed, because it applies to every kind."""
 
 
 @dataclass(frozen=True, slots=True)
 class Undoing:
-    """An undo to confirm: its plan, and the state of the run when the plan was made. ``others`` are the runs whose
-    files a finish deletes, too."""
+    """A planned undo that the operator has yet to confirm.
+
+    Attributes:
+        plan: The plan of the undo itself.
+        target: The run to undo, in the state that it had when the undo was planned.
+        other_runs: The other runs whose files a `finish` also deletes.
+    """
 
     plan: Plan
     kind: Kind
@@ -67,41 +75,45 @@ class Undoing:
 
 
 async def plan_undo(cluster: Cluster, kind: Kind, run: str | None, overrides: frozenset[str] = frozenset()) -> Undoing:
-    """The plan of an undo; changes nothing. Raises OrchestratorError if it is not possible.
+    """Plan an undo, without changing anything. Raises OrchestratorError if the undo is not possible.
 
-    Without ``run``, it undoes the run that holds the masters; a rollback or finish falls back to the newest that fits.
+    Without ``run``, the target is the run that holds the masters. If there is none, `rollback` and `finish` choose the
+    newest run that they apply to.
     """
     history = await look_back(cluster) if kind in ("rollback", "finish") else RunHistory()
     runs = history.runs
     if kind in ("abort", "unlock") or run or await open_run(cluster, None):
         return await _plan_undo(cluster, kind, _last_undo(run, runs) if kind == "finish" else run, runs, overrides)
-    fitting = [past for past in runs if past.plan.kind in _FITS[kind] and not past.undone_by]
-    _refuse_guess(kind, history, fitting[0] if fitting else None)
-    if kind == "rollback" and fitting:
-        return await _plan_undo(cluster, kind, fitting[0].plan.run, runs, overrides)
-    for past in fitting:
+    candidates = [past for past in runs if past.plan.kind in _APPLIES_TO[kind] and not past.undone_by]
+    _refuse_ambiguous_choice(kind, history, candidates[0] if candidates else None)
+    if kind == "rollback" and candidates:
+        return await _plan_undo(cluster, kind, candidates[0].plan.run, runs, overrides)
+    for past in candidates:
         if not past.finished_by:
-            _refuse_guess(kind, history, past)
+            _refuse_ambiguous_choice(kind, history, past)
             with suppress(NothingLeftError):
                 return await _plan_undo(cluster, kind, past.plan.run, runs, overrides, sweeps=True)
-    if fitting:
-        raise NothingLeftError(f"run {fitting[0].plan.run} has nothing left to delete", suggest_command("runs"))
+    if candidates:
+        raise NothingLeftError(f"run {candidates[0].plan.run} has nothing left to delete", suggest_command("runs"))
     cluster.refuse_silent_masters()
     raise UsageError(f"no run on any host to {kind}", suggest_command("runs"))
 
 
-def _refuse_guess(kind: Kind, history: RunHistory, candidate: PastRun | None) -> None:
+def _refuse_ambiguous_choice(kind: Kind, history: RunHistory, candidate: PastRun | None) -> None:
     """Raise RefusedError if an unreadable run is newer than the one that the command would choose."""
-    for run, why in history.unreadable.items():
+    for run, reason in history.unreadable.items():
         if candidate is None or run > candidate.plan.run:
             raise RefusedError(
-                f"cannot tell which run to {kind}: {why}; to {kind} another run, name it", suggest_command("runs")
+                f"cannot tell which run to {kind}: {reason}; to {kind} another run, name it", suggest_command("runs")
             )
 
 
 def _last_undo(run: str | None, runs: Sequence[PastRun]) -> str | None:
-    """Follow a run to the last one that has undone it or taken it over: its finish deletes the files of all."""
-    for past in reversed(runs):  # the oldest first, and an undo is younger than its run
+    """Follow the chain of runs that undid or took over ``run``, and return the last one.
+
+    Finishing that last run deletes the files of the whole chain.
+    """
+    for past in reversed(runs):  # oldest first, so each run comes before the run that undid it
         if past.plan.run == run and past.undone_by:
             run = past.undone_by
     return run
@@ -116,28 +128,28 @@ async def _plan_undo(
     *,
     sweeps: bool = False,
 ) -> Undoing:
-    known = await await_silence(cluster, await load_run(cluster, run))
-    undone = known.plan
-    _refuse_misfit(kind, known)
-    views = await _look(known.cluster, undone.kind)
-    known.cluster.inventory = as_planned(known.cluster.inventory, undone.inventory, views)
-    if kind != "unlock":  # two rival runs may each hold some masters: either can be unlocked
-        _refuse_others(known, views)
+    loaded = await await_silence(cluster, await load_run(cluster, run))
+    undone = loaded.plan
+    _require_applicable(kind, loaded)
+    facts_by_host = await _observe_hosts(loaded.cluster, undone.kind)
+    loaded.cluster.inventory = as_planned(loaded.cluster.inventory, undone.inventory, facts_by_host)
+    if kind != "unlock":  # two competing runs may each hold some masters, and either may be unlocked
+        _refuse_other_claims(loaded, facts_by_host)
     past = next((past for past in runs if past.plan.run == undone.run), None)
-    others = finished_with(past, runs, sweeps=sweeps) if past and kind == "finish" else ()
-    plan = await _make(kind, known, views, new_run(cluster.clock), others)
+    other_runs = finished_with(past, runs, sweeps=sweeps) if past and kind == "finish" else ()
+    plan = await _build_plan(kind, loaded, facts_by_host, new_run(cluster.clock), other_runs)
     if kind == "rollback" and undone.kind == "restore":
         findings = rollback.check_rollback(undone, past.superseded_by if past else ())
-        plan = _checked(plan, tuple(overridden(finding, overrides) for finding in findings), known)
-    return Undoing(plan, kind, known, views, others)
+        plan = _with_findings(plan, tuple(overridden(finding, overrides) for finding in findings), loaded)
+    return Undoing(plan, kind, loaded, facts_by_host, other_runs)
 
 
-def _refuse_misfit(kind: Kind, known: LoadedRun) -> None:
-    """Raises RefusedError if the run is of another kind than this undo needs, or is undone already."""
-    state, undone = known.state, known.plan
-    if undone.kind not in _FITS.get(kind, (undone.kind,)):
+def _require_applicable(kind: Kind, loaded: LoadedRun) -> None:
+    """Raise RefusedError if this undo does not apply to the run's kind, or if the run is already undone."""
+    state, undone = loaded.state, loaded.plan
+    if undone.kind not in _APPLIES_TO.get(kind, (undone.kind,)):
         raise RefusedError(
-            f"run {undone.run} is not a restore but a run of {undone.kind}; `status` shows the ways to go on",
+            f"run {undone.run} is not a restore but a run of {undone.kind}; `status` shows how to continue",
             suggest_command("status", undone.run),
         )
     if state.undone_by and kind != "unlock":
@@ -147,73 +159,79 @@ def _refuse_misfit(kind: Kind, known: LoadedRun) -> None:
         )
 
 
-def _checked(plan: Plan, findings: tuple[Finding, ...], known: LoadedRun) -> Plan:
+def _with_findings(plan: Plan, findings: tuple[Finding, ...], loaded: LoadedRun) -> Plan:
     """Return the plan with these findings. Raises RefusedError if one blocks."""
     try:
         refuse_blocked(findings)
-    except RefusedError as error:  # `check` knows nothing of a rollback
-        error.next_step = suggest_command("status", known.plan.run) if known.state.claims else suggest_command("runs")
+    except RefusedError as error:  # do not suggest `check`, which does not run the rollback's checks
+        error.next_step = suggest_command("status", loaded.plan.run) if loaded.state.claims else suggest_command("runs")
         raise
     return plan.model_copy(update={"findings": findings, "overrides": tuple(finding.name for finding in findings)})
 
 
-async def carry_out(undoing: Undoing, *, answers: frozenset[str] = frozenset()) -> CompletedRun:
-    """Fence the run, check that the plan still fits, and carry it out. Raises OrchestratorError."""
-    plan = await fenced(undoing)
-    return await run_plan(undoing.known.cluster, plan, answers=answers)
+async def carry_out(undo: Undoing, *, answers: frozenset[str] = frozenset()) -> CompletedRun:
+    """Fence the target run, check that the plan is still valid, and execute it. Raises OrchestratorError."""
+    plan = await fenced(undo)
+    return await run_plan(undo.known.cluster, plan, answers=answers)
 
 
-async def fenced(undoing: Undoing) -> Plan:
-    """Fence the run and return the undo's plan. Raises OrchestratorError, also if the plan no longer fits the run."""
-    await _fence(undoing)
-    known, run = undoing.known, undoing.known.plan.run
-    moved = replace(known, state=await find_run(known.cluster, run))
-    again = await _make(undoing.kind, moved, undoing.views, undoing.plan.run, undoing.others)
-    if again.phases != undoing.plan.phases:
-        raise NotConfirmedError(f"run {run} has changed since its plan was shown", suggest_command(undoing.kind, run))
-    return again.model_copy(update={"findings": undoing.plan.findings, "overrides": undoing.plan.overrides})
+async def fenced(undo: Undoing) -> Plan:
+    """Fence the target run, so that none of its steps can start any more, and return the plan of the undo.
+
+    Raises NotConfirmedError if the run has progressed so that the confirmed plan is out of date, and OrchestratorError
+    for other failures.
+    """
+    await _fence(undo)
+    loaded, run = undo.known, undo.known.plan.run
+    refreshed = replace(loaded, state=await find_run(loaded.cluster, run))
+    new_plan = await _build_plan(undo.kind, refreshed, undo.views, undo.plan.run, undo.others)
+    if new_plan.phases != undo.plan.phases:
+        raise NotConfirmedError(f"run {run} has changed since its plan was shown", suggest_command(undo.kind, run))
+    return new_plan.model_copy(update={"findings": undo.plan.findings, "overrides": undo.plan.overrides})
 
 
-async def _look(cluster: Cluster, kind: str) -> dict[str, HostFacts]:
+async def _observe_hosts(cluster: Cluster, kind: str) -> dict[str, HostFacts]:
     cluster.reporter.note(f"checking {pluralize(len(cluster.opened.hosts), 'host')}")
-    seen = await cluster.observe()
-    if kind == "put-back":  # the masters' configuration is what it writes
-        return seen.views
-    refuse_blocked(fault for host in cluster.inventory.masters for fault in seen.views[host.name].faults)
-    return seen.views
+    observation = await cluster.observe()
+    if kind == "put-back":  # faults in the masters' configuration are expected, because put-back writes it
+        return observation.views
+    refuse_blocked(fault for host in cluster.inventory.masters for fault in observation.views[host.name].faults)
+    return observation.views
 
 
-def _refuse_others(known: LoadedRun, views: Mapping[str, HostFacts]) -> None:
-    """Raises LockedError if another run holds a master."""
-    for name in (host.name for host in known.cluster.inventory.masters):
-        view = views[name]
-        if view.markers.claim and view.markers.claim.run != known.plan.run:
+def _refuse_other_claims(loaded: LoadedRun, facts_by_host: Mapping[str, HostFacts]) -> None:
+    """Raise LockedError if another run holds a master."""
+    for name in (host.name for host in loaded.cluster.inventory.masters):
+        facts = facts_by_host[name]
+        if facts.markers.claim and facts.markers.claim.run != loaded.plan.run:
             raise LockedError(
-                f"{name} is held by run {view.markers.claim.run} of {view.markers.claim.laptop}",
-                suggest_command("status", view.markers.claim.run),
+                f"{name} is held by run {facts.markers.claim.run} of {facts.markers.claim.laptop}",
+                suggest_command("status", facts.markers.claim.run),
             )
 
 
-async def _make(kind: Kind, known: LoadedRun, views: Mapping[str, HostFacts], run: str, others: Sequence[str]) -> Plan:
-    cluster, state, plan = known.cluster, known.state, known.plan
+async def _build_plan(
+    kind: Kind, loaded: LoadedRun, facts_by_host: Mapping[str, HostFacts], run: str, other_runs: Sequence[str]
+) -> Plan:
+    cluster, state, plan = loaded.cluster, loaded.state, loaded.plan
     if plan.kind == "put-back":
         if kind == "finish" and not is_released(plan, state.records):
             raise RefusedError(f"run {plan.run} is still open", suggest_command("resume", plan.run))
-        return await plan_undo_put_back(cluster, kind, plan, views, run)
-    _refuse_moved(plan, views)
-    views = with_member_paths(views, plan)
+        return await plan_undo_put_back(cluster, kind, plan, facts_by_host, run)
+    _require_same_volumes(plan, facts_by_host)
+    facts_by_host = with_member_paths(facts_by_host, plan)
     undone = Undone(
         plan=plan,
         inventory=cluster.inventory,
-        views=views,
+        views=facts_by_host,
         distro=cluster.distro,
         run=run,
         laptop=laptop(),
         records=state.records,
-        left=await find_leftovers(cluster, plan.run, views),
+        left=await find_leftovers(cluster, plan.run, facts_by_host),
         claims=state.claims,
         holds=state.holds,
-        others={other: await find_leftovers(cluster, other, views) for other in others},
+        others={other: await find_leftovers(cluster, other, facts_by_host) for other in other_runs},
         down=await down_in_run(cluster, state, plan) if plan.undoes else {},
     )
     phases = fit_quorum(kind, cluster.inventory, _PLANNERS[kind](undone))
@@ -221,7 +239,7 @@ async def _make(kind: Kind, known: LoadedRun, views: Mapping[str, HostFacts], ru
         cluster,
         kind,
         run,
-        views,
+        facts_by_host,
         phases,
         seconds(kind, undone),
         undoes=plan.run,
@@ -231,10 +249,10 @@ async def _make(kind: Kind, known: LoadedRun, views: Mapping[str, HostFacts], ru
     )
 
 
-def _refuse_moved(plan: Plan, views: Mapping[str, HostFacts]) -> None:
-    """Raises RefusedError if the masters or their data volumes are not those of the run."""
+def _require_same_volumes(plan: Plan, facts_by_host: Mapping[str, HostFacts]) -> None:
+    """Raise RefusedError if the masters or their data volumes differ from those in the run's plan."""
     for fact in plan.facts:
-        etcd = views[fact.host].member.config if fact.host in views else None
+        etcd = facts_by_host[fact.host].member.config if fact.host in facts_by_host else None
         if etcd is None or etcd.data != fact.data:
             raise RefusedError(
                 f"run {plan.run} had the data volume {fact.data} on {fact.host}; now it is "
@@ -243,25 +261,26 @@ def _refuse_moved(plan: Plan, views: Mapping[str, HostFacts]) -> None:
             )
 
 
-async def _fence(undoing: Undoing) -> None:
-    """Wait until no act of the run runs on any host that answers, and fence later ones.
+async def _fence(undo: Undoing) -> None:
+    """Wait until no action of the run is executing on any reachable host, and prevent further ones from starting.
 
-    Workers that do not answer are skipped: the run's laptop is fenced on the masters, and stops there.
+    Unreachable workers are ignored: the laptop that executes the run is fenced on the masters, and stops for that
+    reason.
     """
-    if undoing.kind == "finish":
+    if undo.kind == "finish":
         return
-    cluster, run = undoing.known.cluster, undoing.known.plan.run
+    cluster, run = undo.known.cluster, undo.known.plan.run
     cluster.reporter.note(f"waiting until no step of run {run} is running")
-    attempt = new_attempt(undoing.known.state.newest_attempt + 1)
-    settled = await asyncio.gather(*(remote.settle(run, attempt, SETTLE_WAIT_S) for remote in cluster.remotes.values()))
+    attempt = new_attempt(undo.known.state.newest_attempt + 1)
+    results = await asyncio.gather(*(remote.settle(run, attempt, SETTLE_WAIT_S) for remote in cluster.remotes.values()))
     masters = {host.name for host in cluster.inventory.stopped}
-    for name, answer in zip(cluster.remotes, settled, strict=True):
-        if name not in masters or answer.ok:
+    for name, result in zip(cluster.remotes, results, strict=True):
+        if name not in masters or result.ok:
             continue
-        if answer.fenced_by:
+        if result.fenced_by:
             raise LockedError(
-                f"{name}: attempt {answer.fenced_by} has taken over run {run}",
+                f"{name}: attempt {result.fenced_by} has taken over run {run}",
                 suggest_command("status", run),
             )
-        why = f"{answer.busy_with} is still running" if answer.busy_with else f"{answer.failure}: {answer.detail}"
-        raise UnreachableError(f"{name}: {why}", suggest_command(undoing.kind, run))
+        reason = f"{result.busy_with} is still running" if result.busy_with else f"{result.failure}: {result.detail}"
+        raise UnreachableError(f"{name}: {reason}", suggest_command(undo.kind, run))

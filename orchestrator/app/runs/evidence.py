@@ -1,4 +1,7 @@
-"""Looks at a restored cluster once more, for the report: the content of each member. Changes nothing."""
+"""Collect evidence for the report after a restore: what each member contains, and how many objects there are.
+
+This changes nothing on the hosts.
+"""
 
 from __future__ import annotations
 
@@ -18,55 +21,63 @@ from orchestrator.etcd.members import AnswerError
 
 
 async def find_evidence(cluster: Cluster, plan: Plan, proof: Proof | None) -> Evidence | None:
-    """The evidence of a proven restore; None for another plan. Does not fail: ``missing`` says what was not read."""
+    """Collect the evidence for a proven restore. Return None for any other kind of plan.
+
+    This never fails: the evidence's ``missing`` field lists what could not be read.
+    """
     if plan.kind != "restore" or plan.snapshot is None or plan.restored is None:
         return None
-    found = Evidence(revision=plan.restored.revision, snapshot_keys=plan.snapshot.live_keys)
+    evidence = Evidence(revision=plan.restored.revision, snapshot_keys=plan.snapshot.live_keys)
     cluster.reporter.note("reading the restored cluster")
     try:
-        views = await _look_at_masters(cluster, plan)
+        facts_by_host = await _observe_masters(cluster, plan)
     except OrchestratorError as error:
-        return found.model_copy(update={"missing": (error.message,)})
-    members = [  # in turn: the cluster serves again, and a hash blocks a member's writes
-        await _ask_member(cluster, plan, views[fact.host], fact, proof) for fact in plan.facts if fact.host in views
+        return evidence.model_copy(update={"missing": (error.message,)})
+    # Query one member at a time: the cluster is serving again, and computing a hash blocks a member's writes.
+    members = [
+        await _query_member(cluster, plan, facts_by_host[planned.host], planned, proof)
+        for planned in plan.facts
+        if planned.host in facts_by_host
     ]
-    found = found.model_copy(update={"members": tuple(members)})
-    return await _with_objects(cluster, found, views, plan.cost or Cost())
+    evidence = evidence.model_copy(update={"members": tuple(members)})
+    return await _with_object_counts(cluster, evidence, facts_by_host, plan.cost or Cost())
 
 
 async def count_again(cluster: Cluster, plan: Plan, evidence: Evidence) -> Evidence:
-    """Return the evidence with new counts of objects, without hashing the members again."""
+    """Return the evidence with fresh object counts, without hashing the members again."""
     try:
-        views = await _look_at_masters(cluster, plan)
+        facts_by_host = await _observe_masters(cluster, plan)
     except OrchestratorError:
         return evidence
-    return await _with_objects(cluster, evidence, views, plan.cost or Cost())
+    return await _with_object_counts(cluster, evidence, facts_by_host, plan.cost or Cost())
 
 
-async def _look_at_masters(cluster: Cluster, plan: Plan) -> dict[str, HostFacts]:
+async def _observe_masters(cluster: Cluster, plan: Plan) -> dict[str, HostFacts]:
     planned = replace(cluster, inventory=plan.inventory)
-    seen = await planned.observe([host.name for host in plan.inventory.masters])
-    return {name: view for name, view in seen.views.items() if view.member.config}
+    observation = await planned.observe([host.name for host in plan.inventory.masters])
+    return {name: facts for name, facts in observation.views.items() if facts.member.config}
 
 
-async def _ask_member(
-    cluster: Cluster, plan: Plan, view: HostFacts, fact: MasterFacts, proof: Proof | None
+async def _query_member(
+    cluster: Cluster, plan: Plan, facts: HostFacts, planned: MasterFacts, proof: Proof | None
 ) -> MemberEvidence:
     restored = plan.restored
-    assert view.member.config is not None and restored is not None
-    output = await cluster.query(fact.host, holds_look(view.member.config, restored.revision))
-    return read_member(fact, output.text, restored, plan.predicted_ids, proof)
+    assert facts.member.config is not None and restored is not None
+    output = await cluster.query(planned.host, holds_look(facts.member.config, restored.revision))
+    return read_member(planned, output.text, restored, plan.predicted_ids, proof)
 
 
-async def _with_objects(cluster: Cluster, found: Evidence, views: Mapping[str, HostFacts], cost: Cost) -> Evidence:
-    """Add the numbers of objects, and the stale objects, which nothing has renewed since."""
-    member = member_to_ask(views)
+async def _with_object_counts(
+    cluster: Cluster, evidence: Evidence, facts_by_host: Mapping[str, HostFacts], cost: Cost
+) -> Evidence:
+    """Add to the evidence the object counts, and the stale objects that nothing has renewed since the restore."""
+    member = member_to_ask(facts_by_host)
     if member is None or member.member.config is None:
-        return found.model_copy(update={"missing": ("no member answers clients: objects not counted",)})
-    census = Census(cost.prefix, found.revision)
+        return evidence.model_copy(update={"missing": ("no member answers clients: objects not counted",)})
+    census = Census(cost.prefix, evidence.revision)
     try:
         await read_live_keys(cluster, member, "counting", census.add)
     except AnswerError as error:
-        return found.model_copy(update={"missing": (f"cannot read the keys of {member.host}: {error}",)})
+        return evidence.model_copy(update={"missing": (f"cannot read the keys of {member.host}: {error}",)})
     stale = census.stale(member.host, member.member.config)
-    return found.model_copy(update={"resources": census.resources(cost.counts), "stale": stale})
+    return evidence.model_copy(update={"resources": census.resources(cost.counts), "stale": stale})

@@ -1,4 +1,7 @@
-"""Carries out a plan: `restore`, `apply`, `resume`, `restart-workers`."""
+"""Execute a plan, for commands such as `restore`, `apply`, `resume` and `restart-workers`.
+
+Each execution is an attempt. A run needs several attempts if it is interrupted and resumed.
+"""
 
 from __future__ import annotations
 
@@ -44,9 +47,15 @@ from orchestrator.errors import InterruptedRunError, LockedError, OrchestratorEr
 
 @dataclass(frozen=True, slots=True)
 class CompletedRun:
-    """A completed run. ``error`` is set if it is still open because workers did not become Ready, or if the API servers
-    are not proven. ``total_s`` is the time of the whole command, with the verification that gives ``evidence`` and
-    ``served``."""
+    """The result of a run that has reached the end of its plan.
+
+    Attributes:
+        total_s: The duration of the whole command, including the collection of ``evidence`` and ``served``.
+        evidence: What the members contain after a restore.
+        served: What the API servers serve after a restore.
+        error: Set if the run stays open because workers did not become Ready, or if the API servers are not proven.
+        report: The path of the HTML report.
+    """
 
     plan: Plan
     result: Result
@@ -57,16 +66,18 @@ class CompletedRun:
     report: Path | None = None
 
 
-class _LeftAtOnceError(InterruptedRunError):
-    """A second signal, or a closed terminal, has ended the attempt without waiting for its steps."""
+class _ImmediateExitError(InterruptedRunError):
+    """A second signal or a closed terminal ended the attempt without waiting for its running steps."""
 
 
 async def run_plan(cluster: Cluster, plan: Plan, **options: Unpack[Options]) -> CompletedRun:
-    """Carry out one attempt at a plan, and write its report. Raises OrchestratorError; its next step continues the
-    run."""
+    """Execute one attempt of a plan, write its report, and send notifications.
+
+    Raises OrchestratorError, whose suggested command continues the run.
+    """
     try:
-        ended = await _run_attempt(cluster, plan, **options)
-    except _LeftAtOnceError:  # nothing waits for a notification
+        completed = await _run_attempt(cluster, plan, **options)
+    except _ImmediateExitError:  # exit without waiting for notifications
         write_after(plan, cluster.clock)
         raise
     except (OrchestratorError, asyncio.CancelledError) as error:
@@ -75,17 +86,24 @@ async def run_plan(cluster: Cluster, plan: Plan, **options: Unpack[Options]) -> 
             error.details = str(path or "")
             await notify(cluster, path)
         raise
-    message = ended.error.message if ended.error else ""
-    end = End(ended.result, ended.total_s, ended.evidence, ended.served, message)
+    message = completed.error.message if completed.error else ""
+    end = End(completed.result, completed.total_s, completed.evidence, completed.served, message)
     path = write_after(plan, cluster.clock, end)
     await notify(cluster, path)
-    return replace(ended, report=path)
+    return replace(completed, report=path)
 
 
 class Options(TypedDict, total=False):
-    """The options of an attempt. ``limit`` is the most bytes per second that leave the laptop (`--limit-rate`).
-    ``past`` is what the hosts tell of earlier attempts. ``stored`` is the plan as the hosts have it, if this attempt's
-    differs."""
+    """The options of an attempt.
+
+    Attributes:
+        attempt: The number of the attempt, starting at 1.
+        snapshot: A local copy of the snapshot.
+        answers: The command-line flags with which the operator has confirmed pauses and hooks in advance.
+        limit: The maximum upload rate of the laptop, as given to `--limit-rate`.
+        past: The events of earlier attempts, as the hosts report them.
+        stored: The plan as it is stored on the hosts, if this attempt's plan differs from it.
+    """
 
     attempt: int
     snapshot: Path | None
@@ -107,28 +125,35 @@ async def _run_attempt(
     stored: Plan | None = None,
 ) -> CompletedRun:
     bytes_per_s = parse_rate(limit)
-    name = new_attempt(attempt)
-    journal = _begin_journal(cluster, stored or plan, name)
+    attempt_name = new_attempt(attempt)
+    journal = _start_journal(cluster, stored or plan, attempt_name)
     sources = Sources(cluster, plan, snapshot, is_first=attempt == 1)
-    transfers = _transfers(cluster, plan, name, bytes_per_s)
+    transfers = _create_transfers(cluster, plan, attempt_name, bytes_per_s)
     coordinator = Coordinator(
         plan=plan,
-        attempt=name,
+        attempt=attempt_name,
         remotes=cluster.remotes,
         clock=cluster.clock,
         journal=journal,
         reporter=cluster.reporter,
         plan_source=BytesSource((stored or plan).text),
         open_source=sources.open,
-        ask=lambda pause: _ask(cluster, pause, answers),
-        hooks=Hooks(plan, name, cluster.remotes, cluster.clock, here(journal.directory, name, cluster.clock), answers),
+        ask=lambda pause: _confirm_pause(cluster, pause, answers),
+        hooks=Hooks(
+            plan,
+            attempt_name,
+            cluster.remotes,
+            cluster.clock,
+            here(journal.directory, attempt_name, cluster.clock),
+            answers,
+        ),
         transfers=transfers,
         late=cluster.late,
         stop=cluster.stop,
     )
     _count_earlier_outage(coordinator, all_attempts(read_journal(journal.directory), past))
     try:
-        return await _attempt(cluster, coordinator, journal)
+        return await _execute_and_verify(cluster, coordinator, journal)
     finally:
         if transfers:
             await transfers.close()
@@ -137,46 +162,46 @@ async def _run_attempt(
 
 
 def _count_earlier_outage(coordinator: Coordinator, events: Sequence[Event]) -> None:
-    """Let the outage begin when an earlier attempt stopped the first service."""
-    if known := outage(coordinator.plan, events):
-        ahead_s, result = coordinator.clock.time() - coordinator.clock.monotonic(), coordinator.result
-        result.stopped_at_s, result.paused_s = known.began_s - ahead_s, known.paused_s
-        result.up_at_s = None if known.ended_s is None else known.ended_s - ahead_s
+    """Make the reported outage start when an earlier attempt stopped the first service."""
+    if earlier := outage(coordinator.plan, events):
+        clock_offset_s, result = coordinator.clock.time() - coordinator.clock.monotonic(), coordinator.result
+        result.stopped_at_s, result.paused_s = earlier.began_s - clock_offset_s, earlier.paused_s
+        result.up_at_s = None if earlier.ended_s is None else earlier.ended_s - clock_offset_s
 
 
-def _transfers(cluster: Cluster, plan: Plan, attempt: str, bytes_per_s: float) -> Transfers | None:
-    """The transfers from master to master; None if the plan does not say how masters can reach each other."""
+def _create_transfers(cluster: Cluster, plan: Plan, attempt: str, bytes_per_s: float) -> Transfers | None:
+    """Create the master-to-master transfers, or return None if the plan has no links between masters."""
     if plan.relay is None or cluster.carrier is None:
         return None
     return Transfers(plan.relay, cluster.carrier(plan.relay, bytes_per_s), attempt, cluster.reporter.note)
 
 
-def _begin_journal(cluster: Cluster, plan: Plan, attempt: str) -> FileJournal:
-    """Open the journal and save the plan next to it. Raises OrchestratorError if this laptop cannot write them."""
+def _start_journal(cluster: Cluster, plan: Plan, attempt: str) -> FileJournal:
+    """Open the journal and save the plan next to it. Raises OrchestratorError if the laptop cannot write them."""
     try:
         journal = open_journal(plan.inventory.cluster, plan.run, cluster.clock)
         path = journal.directory / "plan.json"
         path.touch(mode=0o600)
-        path.chmod(0o600)  # an earlier attempt's plan is replaced
+        path.chmod(0o600)  # the file may already exist from an earlier attempt
         path.write_bytes(plan.text)
         release = {"format": JOURNAL_FORMAT, "tool_version": __version__, "tool_build": build_id()}
         journal.write("attempt", attempt=attempt, laptop=laptop(), plan_sha256=plan.sha256, **release)
     except OSError as error:
         raise OrchestratorError(
             f"cannot write the journal on this laptop: {error.strerror}: {error.filename or 'its disk'}; "
-            "free some space, or set XDG_STATE_HOME to a folder with room",
+            "free some space, or set XDG_STATE_HOME to a directory with free space",
             suggest_retry(),
         ) from error
     return journal
 
 
-async def _attempt(cluster: Cluster, coordinator: Coordinator, journal: FileJournal) -> CompletedRun:
+async def _execute_and_verify(cluster: Cluster, coordinator: Coordinator, journal: FileJournal) -> CompletedRun:
     try:
         result = await coordinate(cluster, coordinator)
-    except _LeftAtOnceError:
+    except _ImmediateExitError:
         raise
     except OrchestratorError as error:
-        await _say_goodbye(cluster, coordinator.plan, coordinator.attempt)
+        await _stop_heartbeats(cluster, coordinator.plan, coordinator.attempt)
         _end_journal(journal, error=error.message, exit_code=error.exit_code)
         if coordinator.result.failed_workers and coordinator.result.proof:
             return await _with_evidence(cluster, coordinator, journal, error)
@@ -186,9 +211,9 @@ async def _attempt(cluster: Cluster, coordinator: Coordinator, journal: FileJour
 
 
 async def coordinate(cluster: Cluster, coordinator: Coordinator) -> Result:
-    """Run the coordinator. However it ends, its result or its error says what is still down."""
-    plan, before = coordinator.plan, await down_before(cluster, coordinator.plan)
-    before = {**before, **dict.fromkeys(cluster.late, (Component.UNKNOWN,))}
+    """Run the coordinator, and record in its result or its error which components are still down."""
+    plan, already_down = coordinator.plan, await down_before(cluster, coordinator.plan)
+    already_down = {**already_down, **dict.fromkeys(cluster.late, (Component.UNKNOWN,))}
     try:
         try:
             await coordinator.run()
@@ -196,34 +221,40 @@ async def coordinate(cluster: Cluster, coordinator: Coordinator) -> Result:
             if not cluster.stop.signal_number:
                 raise
             text = "aborted; steps already running on hosts will finish on their own"
-            raise _LeftAtOnceError(text, suggest_command("resume"), signal_number=cluster.stop.signal_number) from None
+            raise _ImmediateExitError(
+                text, suggest_command("resume"), signal_number=cluster.stop.signal_number
+            ) from None
     except OrchestratorError as error:
-        if coordinator.records and not isinstance(error, LockedError):  # otherwise only the hosts know
-            error.down = coordinator.result.down = still_down(plan, coordinator.records, before)
+        # Without step records, or if another run holds the lock, only the hosts know what is down.
+        if coordinator.records and not isinstance(error, LockedError):
+            error.down = coordinator.result.down = still_down(plan, coordinator.records, already_down)
         raise
-    coordinator.result.down = still_down(plan, coordinator.records, before)
+    coordinator.result.down = still_down(plan, coordinator.records, already_down)
     return coordinator.result
 
 
 async def _with_evidence(
     cluster: Cluster, coordinator: Coordinator, journal: FileJournal, error: OrchestratorError | None = None
 ) -> CompletedRun:
-    """Add what the API servers serve and what etcd holds. The run has ended and is in the journal: nothing found here
-    changes its end."""
+    """Build the completed run, with evidence of what etcd contains and what the API servers serve.
+
+    The end of the attempt is already in the journal, and nothing that is found here changes it.
+    """
     plan, proof = coordinator.plan, coordinator.result.proof
-    # The error names the workers that have failed; their Nodes must not hide what else is wrong.
+    # The error already names the failed workers. Leave them out, so that their Nodes do not hide other problems.
     unready = [host.name for host in plan.inventory.workers if host.name in coordinator.result.failed_workers]
-    judged = plan.model_copy(update={"inventory": plan.inventory.leave_out(unready)})
-    answers = await ask_api_servers(cluster, judged, proof, SERVED_WAIT_S)
-    evidence, (old_pods, unasked) = await asyncio.gather(  # after the API servers: it counts what was written meanwhile
+    verified_plan = plan.model_copy(update={"inventory": plan.inventory.leave_out(unready)})
+    responses = await ask_api_servers(cluster, verified_plan, proof, SERVED_WAIT_S)
+    # Count etcd's objects after querying the API servers, so that the count includes what was written meanwhile.
+    evidence, (old_pods, unresponsive) = await asyncio.gather(
         find_evidence(cluster, plan, proof), ask_for_old_pods(cluster, plan)
     )
     served = None
-    if answers:
-        served, evidence = await judge_settled(cluster, judged, answers, proof, evidence)
-    if served and unasked:
-        why = f"pods with old watches on {join_names(unasked)}: no answer"
-        served = served.model_copy(update={"unchecked": (*served.unchecked, why)})
+    if responses:
+        served, evidence = await judge_settled(cluster, verified_plan, responses, proof, evidence)
+    if served and unresponsive:
+        reason = f"pods with old watches on {join_names(unresponsive)}: no answer"
+        served = served.model_copy(update={"unchecked": (*served.unchecked, reason)})
     if served and served.failures:
         with contextlib.suppress(OSError):
             journal.write("api-unproven", failures=[str(failure) for failure in served.failures])
@@ -233,24 +264,24 @@ async def _with_evidence(
 
 
 def _end_journal(journal: FileJournal, **fields: object) -> None:
-    """Write the end of the attempt. An error of the laptop's disk is ignored: the screen shows the end, too."""
+    """Record the end of the attempt. A disk error is ignored, because the outcome is also shown on the screen."""
     with contextlib.suppress(OSError):
         journal.write("attempt-ended", **fields)
 
 
-async def _say_goodbye(cluster: Cluster, plan: Plan, attempt: str) -> None:
-    """End the heartbeat on the masters that this run holds, so that the next laptop need not wait for silence."""
-    end = cluster.command(Script(file="claim/end_heartbeat.sh"))
+async def _stop_heartbeats(cluster: Cluster, plan: Plan, attempt: str) -> None:
+    """Stop the run's heartbeat on the masters, so that the next laptop need not wait for it to become stale."""
+    command = cluster.command(Script(file="claim/end_heartbeat.sh"))
     masters = [name for name in plan.masters if name not in cluster.late]
     with contextlib.suppress(asyncio.CancelledError, TimeoutError):
         async with asyncio.timeout(FAREWELL_S):
             await asyncio.gather(
-                *(cluster.remotes[name].run_action("attempt.end", attempt, end) for name in masters),
+                *(cluster.remotes[name].run_action("attempt.end", attempt, command) for name in masters),
                 return_exceptions=True,
             )
 
 
-async def _ask(cluster: Cluster, pause: Pause, answers: frozenset[str]) -> bool:
+async def _confirm_pause(cluster: Cluster, pause: Pause, answers: frozenset[str]) -> bool:
     if pause.answer_flag in answers:
         return True
     if not (sys.stdin.isatty() and sys.stderr.isatty()):
@@ -268,25 +299,25 @@ async def resume(
     limit: str = "",
     confirm: Callable[[Plan], Awaitable[None]],
 ) -> CompletedRun:
-    """Continue the run that the hosts have. Raises LockedError if its holder is still alive.
+    """Continue a run from the state that is stored on its hosts. Raises LockedError if its holder is still alive.
 
-    ``confirm`` is called with a plan that this laptop has never carried out: only the masters vouch for it. It is also
-    called if the corrected inventory disrupts more workers than the plan did.
+    ``confirm`` is called if this laptop has never executed the plan, because then the plan comes from the masters
+    alone. It is also called if the current inventory disrupts more workers than the original plan did.
     """
-    known, plan = await prepare_resume(cluster, run)
-    state = known.state
+    loaded, plan = await prepare_resume(cluster, run)
+    state = loaded.state
     if ended_before_replacement(plan, state):
         cluster.reporter.note(f"run {plan.run} is complete: there is nothing to resume")
-        return CompletedRun(known.plan, Result(), cluster.clock.monotonic() - cluster.began_s)
-    if not known.is_ours or disrupts_more(known.plan.inventory, plan.inventory):
+        return CompletedRun(loaded.plan, Result(), cluster.clock.monotonic() - cluster.began_s)
+    if not loaded.is_ours or disrupts_more(loaded.plan.inventory, plan.inventory):
         await confirm(plan)
     return await run_plan(
-        known.cluster,
+        loaded.cluster,
         plan,
         attempt=state.newest_attempt + 1,
         snapshot=snapshot,
         answers=answers,
         limit=limit,
         past=state.events,
-        stored=known.plan,
+        stored=loaded.plan,
     )

@@ -1,6 +1,6 @@
-"""Reads the state of a run from its hosts, for `status`, `resume` and undo. Changes nothing.
+"""Read the state and the plan of a run from its hosts, for `status`, `resume` and the undo commands.
 
-Reads the plan of a run from the masters. `core/plans/agreed.py` decides which one counts.
+This changes nothing on the hosts. If the masters have different plans, `core/plans/agreed.py` decides which one counts.
 """
 
 from __future__ import annotations
@@ -43,63 +43,73 @@ from orchestrator.formats import FormatError
 from orchestrator.parse_limit import TOO_HEAVY, WEIGHT_MAX, model_weight
 from orchestrator.ports import HostReadError
 
-_BYTES_MAX = 32 << 20
-"""A plan grows with the cluster's workers and volumes."""
+_MAX_PLAN_BYTES = 32 << 20
+"""The size limit for a plan file. It is generous, because a plan grows with the number of workers and volumes."""
 
 
 async def read_plans(cluster: Cluster, run: str, sha256s: Mapping[str, str]) -> dict[str, Plan | None]:
-    """The plan of each master, given the sha256 that it told; None for a plan that cannot be read.
+    """Read each master's plan, given the sha256 that the master reported. An unreadable plan is returned as None.
 
-    Half of the masters together are trusted with a large plan. Fewer may have made one up to fill the memory: it may
-    not be much heavier than that of the others. Raises HaltedError if no master has any.
+    A large plan is trusted if at least half of the masters have it. A minority could have forged one to exhaust the
+    laptop's memory, so its plan may not be much more expensive to parse than that of the others.
+
+    Raises HaltedError if no master has a readable plan.
     """
     plans: dict[str, Plan | None] = dict.fromkeys(sha256s.values())
     errors: list[HaltedError] = []
-    holders, most_weight = Counter(sha256s.values()), WEIGHT_MAX
-    answering = sum(host.name in cluster.remotes for host in cluster.inventory.masters)
-    for name, sha256 in sorted(sha256s.items(), key=lambda told: -holders[told[1]]):
+    holder_counts, max_weight = Counter(sha256s.values()), WEIGHT_MAX
+    connected_count = sum(host.name in cluster.remotes for host in cluster.inventory.masters)
+    for name, sha256 in sorted(sha256s.items(), key=lambda entry: -holder_counts[entry[1]]):
         if plans[sha256]:
             continue
         path = f"{cluster.inventory.host(name).paths.state}/{run}/plan.json"
         try:
-            text = await read_bytes(cluster.remotes[name], path, _BYTES_MAX)
+            text = await read_bytes(cluster.remotes[name], path, _MAX_PLAN_BYTES)
             if hashlib.sha256(text).hexdigest() != sha256:
                 continue
-            if 2 * holders[sha256] >= answering:
-                most_weight = max(most_weight, 2 * model_weight(text))
-            elif model_weight(text) > most_weight:
+            if 2 * holder_counts[sha256] >= connected_count:
+                max_weight = max(max_weight, 2 * model_weight(text))
+            elif model_weight(text) > max_weight:
                 errors.append(HaltedError(f"{name}: cannot read {path}: {TOO_HEAVY}"))
                 continue
-            plans[sha256] = _parse(text, run)
+            plans[sha256] = _parse_run_plan(text, run)
         except HostReadError:
             continue
         except HaltedError as error:
             errors.append(error)
     if not any(plans.values()):
-        unknown = HaltedError(f"no master has the plan of run {run}: the run has not begun; make a new plan")
-        raise errors[0] if errors else unknown
+        no_plan = HaltedError(f"no master has the plan of run {run}: the run has not started; make a new plan")
+        raise errors[0] if errors else no_plan
     return {name: plans[sha256] for name, sha256 in sha256s.items()}
 
 
-def _parse(text: bytes, run: str) -> Plan:
+def _parse_run_plan(text: bytes, run: str) -> Plan:
     """Parse a plan from a host. Raises HaltedError."""
     try:
         plan = parse_plan(text)
     except FormatError as error:
         raise HaltedError(f"the plan of run {run} is {printable(str(error))}") from error
     if plan.run != run:
-        raise HaltedError(f"the plan in the folder of run {run} is not its own")
+        raise HaltedError(f"the plan in the directory of run {run} belongs to another run")
     return plan
 
 
-_MOST_AHEAD = 1000
-"""Attempts that a master may know and most others not: those that died while they settled the masters."""
+_MAX_ATTEMPT_LEAD = 1000
+"""How far a master's attempt number may exceed the median. Attempts that die while fencing reach only some masters."""
 
 
 @dataclass(frozen=True, slots=True)
 class RunState:
-    """The state of one run, from the markers on its hosts. ``plan_hosts`` has the hosts with its plan, with the sha256
-    of that file. ``undone_by`` is the run that has undone this one, or has begun to. ``events`` are the steps in time.
+    """The state of one run, as recorded by the marker files on its hosts.
+
+    Attributes:
+        claims: The run's claim on each master that it has locked.
+        records: The actions that each host has recorded.
+        attempts: The name of the newest attempt that each master knows.
+        plan_hashes: The sha256 of the plan file on each master that has one.
+        holds: For each host whose services are held down, the run that holds them.
+        undone_by: The run that has undone this one or has started to, if any.
+        events: The events of the run's steps in chronological order.
     """
 
     run: str
@@ -113,24 +123,26 @@ class RunState:
 
     @property
     def newest_attempt(self) -> int:
+        """The number of the newest attempt."""
         return number(self.newest_name)
 
     @property
     def newest_name(self) -> str:
-        """The newest attempt, with the nonce of its process; empty if there is none.
+        """The name of the newest attempt, including its nonce, or an empty string if there is none.
 
-        One master may make up a number after which there is no other. It then fences the next attempt, and is named.
+        A faulty master may report the maximum attempt number, which would block all later attempts. Numbers far above
+        the median are therefore ignored. Such a master then rejects the next attempt, and the error names it.
         """
         names = sorted(self.attempts.values(), key=number)
-        most = number(names[(len(names) - 1) // 2]) + _MOST_AHEAD if names else 0
-        return max((name for name in names if number(name) <= most), key=number, default="")
+        max_number = number(names[(len(names) - 1) // 2]) + _MAX_ATTEMPT_LEAD if names else 0
+        return max((name for name in names if number(name) <= max_number), key=number, default="")
 
     async def plans(self, cluster: Cluster) -> dict[str, Plan | None]:
-        """The plan that each master has; None for one that cannot be read. Raises HaltedError if no master has any."""
+        """Read each master's plan, with None for an unreadable one. Raises HaltedError if no master has a plan."""
         return await read_plans(cluster, self.run, self.plan_hosts)
 
     async def plan(self, cluster: Cluster) -> Plan:
-        """The plan to show, also if the masters differ. Raises HaltedError."""
+        """Read the plan to display, choosing the most likely one if the masters disagree. Raises HaltedError."""
         plan = likely_plan(await self.plans(cluster))
         assert plan is not None
         return plan
@@ -138,8 +150,12 @@ class RunState:
 
 @dataclass(frozen=True, slots=True)
 class LoadedRun:
-    """A run to resume or undo, its plan, and the cluster without the masters that the plan leaves out. ``is_ours``:
-    this laptop has carried out that very plan before."""
+    """A run that has been loaded in order to resume or undo it.
+
+    Attributes:
+        cluster: The cluster without the masters that the plan leaves out.
+        is_ours: Whether this laptop has executed exactly this plan before.
+    """
 
     cluster: Cluster
     state: RunState
@@ -148,52 +164,58 @@ class LoadedRun:
 
 
 async def load_run(cluster: Cluster, run: str | None, *, resumes: bool = False) -> LoadedRun:
-    """The run with its plan, without the masters that the cluster or the plan leaves out. Raises OrchestratorError,
-    also if the masters tell different plans, if another master does not answer, or if a master to be left out is not
-    lost. ``resumes``: the command continues the run, so its errors may lead to `resume --late`."""
+    """Load a run and its plan, without the masters that the operator or the plan leaves out.
+
+    If ``resumes`` is true, the command is `resume`, so an error may suggest `resume --late` as the next command.
+
+    Raises OrchestratorError if the masters have different plans, if a required master is unreachable, or if a master
+    that is to be left out is not really lost.
+    """
     state = await find_run(cluster, run)
-    told = await state.plans(cluster)
-    before = {host.name for plan in told.values() if plan for host in plan.inventory.left_out}
-    plan = agreed_plan(told, [host.name for host in cluster.inventory.left_out])
+    plans = await state.plans(cluster)
+    already_left_out = {host.name for plan in plans.values() if plan for host in plan.inventory.left_out}
+    plan = agreed_plan(plans, [host.name for host in cluster.inventory.left_out])
     is_ours = not known_plans(plan).isdisjoint(state.plan_hosts.values())
     if not is_ours:
         refuse_foreign(cluster, plan)
-    await refuse_not_lost(cluster, [host.name for host in plan.inventory.left_out if host.name not in before])
+    await refuse_not_lost(cluster, [host.name for host in plan.inventory.left_out if host.name not in already_left_out])
     cluster = cluster.leave_out([host.name for host in plan.inventory.left_out]).skip(plan.inventory.skipped)
     state = replace(state, records=credible(plan, state.records))
     try:
         cluster.refuse_silent_masters()
     except UnreachableError as error:
-        silent = {host.name for host in cluster.inventory.stopped} - cluster.remotes.keys()
-        late = silent | cluster.late if allows_late_now(plan, state.records) else ()
+        unreachable = {host.name for host in cluster.inventory.stopped} - cluster.remotes.keys()
+        late = unreachable | cluster.late if allows_late_now(plan, state.records) else ()
         raise with_late_advice(error, plan, late, is_resumed=resumes) from None
     return LoadedRun(cluster, state, plan, is_ours)
 
 
 def known_plans(plan: Plan) -> set[str]:
-    """The sha256 of every plan of that run that this laptop has carried out, from its journal."""
+    """Return the sha256 of every plan of this run that the laptop has executed, according to its journal."""
     events = read_journal(run_folder(plan.inventory.cluster, plan.run))
     return {str(event.get("plan_sha256")) for event in events if event["kind"] == "attempt"}
 
 
 def refuse_foreign(cluster: Cluster, plan: Plan) -> None:
-    """Raise HaltedError if a plan that only its hosts know has another volume hook than the operator's inventory."""
+    """Raise HaltedError if a plan from the hosts has a volumes hook that differs from the operator's inventory."""
     if foreign := foreign_policy(plan, cluster.inventory):
         raise HaltedError(
             f"the masters' plan of run {plan.run} has parts that are not from this program or from your inventory: "
-            f"{join_names(foreign)}; use the laptop that began the run, or its inventory"
+            f"{join_names(foreign)}; use the laptop that started the run, or its inventory"
         )
 
 
 async def refuse_not_lost(cluster: Cluster, names: Collection[str]) -> None:
-    """Raises RefusedError if one of these masters answers and has etcd's data: the run could continue there."""
-    seen = await cluster.observe(names)
-    refuse_blocked(tuple(left_out(cluster.inventory, seen.views)))
+    """Raise RefusedError if one of these masters is reachable and has etcd data, since the run could continue there."""
+    observation = await cluster.observe(names)
+    refuse_blocked(tuple(left_out(cluster.inventory, observation.views)))
 
 
 async def find_run(cluster: Cluster, run: str | None) -> RunState:
-    """Find a run on the masters that answer; without ``run``, the one that holds them. Raises UsageError if there is
-    none, LockedError if there are two."""
+    """Return the state of ``run``, or of the run that holds the masters if ``run`` is None.
+
+    Raises UsageError if the reachable masters know no such run, and LockedError if two runs hold masters.
+    """
     state = await open_run(cluster, run)
     if state is None:
         cluster.refuse_silent_masters()
@@ -202,51 +224,54 @@ async def find_run(cluster: Cluster, run: str | None) -> RunState:
 
 
 async def open_run(cluster: Cluster, run: str | None) -> RunState | None:
-    """The same, or None if the masters that answer know no such run."""
+    """Return the state of a run as ``require_run`` does, but return None if the reachable masters know no such run."""
     facts = await ask_hosts(cluster, run or "")
     masters = {host.name: facts[host.name] for host in cluster.inventory.masters if host.name in facts}
-    told = {name: parse_run(fact["run"]) for name, fact in masters.items() if "run" in fact}
+    run_by_master = {name: parse_run(fact["run"]) for name, fact in masters.items() if "run" in fact}
     if run:
-        found: tuple[str, ...] = (run,) if run in told.values() else ()
+        runs: tuple[str, ...] = (run,) if run in run_by_master.values() else ()
     else:
-        found = open_runs(told, {name: parse_attempts(fact.get("attempts", "")) for name, fact in masters.items()})
-    if len(found) > 1:
-        raise LockedError(f"two runs hold masters: {' and '.join(found)}", suggest_command("status", found[-1]))
-    if found and not run:
-        facts = await ask_hosts(cluster, found[0])  # workers have no claim: ask them by the run's name
-    return state_of(found[0], facts, cluster) if found else None
+        runs = open_runs(
+            run_by_master, {name: parse_attempts(fact.get("attempts", "")) for name, fact in masters.items()}
+        )
+    if len(runs) > 1:
+        raise LockedError(f"two runs hold masters: {' and '.join(runs)}", suggest_command("status", runs[-1]))
+    if runs and not run:
+        facts = await ask_hosts(cluster, runs[0])  # workers have no claim, so query them by the run's id
+    return state_of(runs[0], facts, cluster) if runs else None
 
 
 async def past_runs(cluster: Cluster) -> list[str]:
-    """All runs with a folder on a master, the newest first: a run's id begins with the time of its plan."""
+    """Return the ids of all runs that have a directory on a master, newest first. Ids sort by planning time."""
     facts = await ask_hosts(cluster, "", cluster.inventory.masters)
     return sorted({run for fact in facts.values() for run in parse_attempts(fact.get("attempts", ""))})[::-1]
 
 
 async def newest_run(cluster: Cluster) -> RunState:
-    """The open run, or the last one. Raises UsageError if the masters know none."""
+    """Return the open run, or else the most recent one. Raises UsageError if the masters know no run."""
     state = await open_run(cluster, None)
     return state or await find_run(cluster, next(iter(await past_runs(cluster)), None))
 
 
 async def ask_hosts(cluster: Cluster, run: str, hosts: Sequence[Host] = ()) -> dict[str, dict[str, str]]:
-    """What all hosts that answer, or these, say of a run; without one, of the run that holds them.
+    """Query the given hosts, or all connected hosts, for their raw facts about a run.
 
-    Raises UnreachableError or LoginError if no master answers: silence does not mean that there is no run.
+    If ``run`` is empty, each host reports the run that holds it. Raises UnreachableError or LoginError if no master
+    responds, because that must not be mistaken for the absence of a run.
     """
-    asked = [host for host in hosts or cluster.inventory.hosts if host.name in cluster.remotes]
+    connected = [host for host in hosts or cluster.inventory.hosts if host.name in cluster.remotes]
     outputs = await asyncio.gather(
         *(
             cluster.query(host.name, Script(file="observe/run.sh", values={"state": host.paths.state, "run": run}))
-            for host in asked
+            for host in connected
         )
     )
-    found = {host.name: output for host, output in zip(asked, outputs, strict=True)}
+    output_by_host = {host.name: output for host, output in zip(connected, outputs, strict=True)}
     masters = {host.name for host in cluster.inventory.masters}
-    if not any(name in masters and not output.failure for name, output in found.items()):
-        answers = cluster.opened.failures | found
-        refuse_silent({name: answers[name] for name in masters if name in answers})
-    return {name: parse_facts(output.text) for name, output in found.items() if not output.failure}
+    if not any(name in masters and not output.failure for name, output in output_by_host.items()):
+        all_outputs = cluster.opened.failures | output_by_host
+        refuse_silent({name: all_outputs[name] for name in masters if name in all_outputs})
+    return {name: parse_facts(output.text) for name, output in output_by_host.items() if not output.failure}
 
 
 FACTS = {
@@ -256,52 +281,60 @@ FACTS = {
 
 
 def state_of(run: str, facts: dict[str, dict[str, str]], cluster: Cluster) -> RunState:
-    """The state of a run. Its markers may be on any host, holds on those that it stops; all else the masters say."""
+    """Build the state of a run from the hosts' raw facts.
+
+    Action records are accepted from any host, and holds from the hosts that a restore stops. Everything else is
+    accepted only from masters.
+    """
     inventory = cluster.inventory
-    told = {host.name: facts[host.name] for host in inventory.masters if host.name in facts}
+    master_facts = {host.name: facts[host.name] for host in inventory.masters if host.name in facts}
     stopped = [host.name for host in inventory.stopped]
-    attempts = {name: parse_attempts(fact.get("attempts", "")) for name, fact in told.items()}
+    attempts = {name: parse_attempts(fact.get("attempts", "")) for name, fact in master_facts.items()}
     claims = {
-        name: parse_claim(fact["claim"], fact.get("silent_s", "")) for name, fact in told.items() if "claim" in fact
+        name: parse_claim(fact["claim"], fact.get("silent_s", ""))
+        for name, fact in master_facts.items()
+        if "claim" in fact
     }
-    undone = {name: parse_run(fact["undone"]) for name, fact in told.items() if "undone" in fact}
+    undone = {name: parse_run(fact["undone"]) for name, fact in master_facts.items() if "undone" in fact}
     records = {name: parse_acts(fact.get("acts", "")) for name, fact in facts.items()}
     return RunState(
         run=run,
         claims={name: claim for name, claim in claims.items() if claim.run == run},
         records=records,
-        attempts={name: found[run] for name, found in attempts.items() if run in found},
+        attempts={name: by_run[run] for name, by_run in attempts.items() if run in by_run},
         plan_hosts={
-            name: fact["plan_sha256"].split()[0] for name, fact in told.items() if fact.get("plan_sha256", "").strip()
+            name: fact["plan_sha256"].split()[0]
+            for name, fact in master_facts.items()
+            if fact.get("plan_sha256", "").strip()
         },
         holds={name: parse_hold(fact["hold"]) for name, fact in facts.items() if "hold" in fact and name in stopped},
-        # A master that was replaced since knows neither run, and has no vote.
+        # A master that has since been replaced knows neither this run nor its undo, so it has no vote.
         undone_by=next(iter(open_runs(undone, {name: runs for name, runs in attempts.items() if run in runs})), ""),
-        events=_events(facts, records, cluster.clock.time()),
+        events=_step_events(facts, records, cluster.clock.time()),
     )
 
 
-def _events(
+def _step_events(
     facts: Mapping[str, Mapping[str, str]], records: Mapping[str, Sequence[ActionRecord]], now_s: float
 ) -> tuple[Event, ...]:
-    """The steps of all hosts in time, by this laptop's clock."""
-    found: list[Event] = []
+    """Return the step events of all hosts in chronological order, converted to the laptop's clock."""
+    events: list[Event] = []
     for name, fact in facts.items():
-        now = fact.get("now", "").strip()
-        ahead_s = now_s - int(now) if now.isdecimal() and len(now) < 12 else 0
-        is_credible = abs(ahead_s) < 365 * 86400
-        found += marker_events(name, fact.get("times", ""), records[name], ahead_s if is_credible else 0)
-    return in_time(found)
+        host_time = fact.get("now", "").strip()
+        clock_offset_s = now_s - int(host_time) if host_time.isdecimal() and len(host_time) < 12 else 0
+        is_credible = abs(clock_offset_s) < 365 * 86400
+        events += marker_events(name, fact.get("times", ""), records[name], clock_offset_s if is_credible else 0)
+    return in_time(events)
 
 
 def refuse_held(state: RunState) -> None:
-    """Raises LockedError if the holder's heartbeat is fresh."""
+    """Raise LockedError if the run's holder has a fresh heartbeat."""
     claim = heard(state.claims.values())
     if not claim:
         return
-    host = next(host for host, it in state.claims.items() if it is claim)
+    host = next(host for host, host_claim in state.claims.items() if host_claim is claim)
     raise LockedError(
-        f"{host}: run {claim.run} is in progress on {claim.laptop}, last heard {claim.silent_s} s ago; "
-        "wait for it, or stop it there: after 60 s of silence it can be taken over",
+        f"{host}: run {claim.run} is in progress on {claim.laptop}, last heartbeat {claim.silent_s} s ago; "
+        "wait for it, or stop it there: after 60 s without a heartbeat it can be taken over",
         suggest_command("status", claim.run),
     )

@@ -1,4 +1,4 @@
-"""Runs a hook of an inventory on this laptop."""
+"""Run an inventory's hooks on the laptop."""
 
 from __future__ import annotations
 
@@ -13,12 +13,15 @@ from orchestrator.engine.hooks import RunHere
 from orchestrator.ports import Clock
 
 
-def here(folder: Path, attempt: str, clock: Clock) -> RunHere:
-    """A function that runs hooks on this laptop. ``folder`` is the run's: it has the plan, and gets hooks' output."""
+def here(directory: Path, attempt: str, clock: Clock) -> RunHere:
+    """Return a function that runs a hook on the laptop.
+
+    ``directory`` is the run's local directory. It contains the plan, and receives the hooks' output.
+    """
 
     async def run(hook: LocalHook, name: str) -> ActionOutcome:
-        own = {name: value for name, value in os.environ.items() if not name.startswith("ORCHESTRATOR_")}
-        env = own | hook.env | {FACTS: str(folder / "plan.json")}
-        return await run_program(hook.argv, env, hook.timeout_s, folder / f"{name}-{attempt}.log", clock)
+        inherited = {name: value for name, value in os.environ.items() if not name.startswith("ORCHESTRATOR_")}
+        env = inherited | hook.env | {FACTS: str(directory / "plan.json")}
+        return await run_program(hook.argv, env, hook.timeout_s, directory / f"{name}-{attempt}.log", clock)
 
     return run

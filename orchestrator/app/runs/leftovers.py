@@ -1,4 +1,4 @@
-"""Reads what runs have left on the masters: old data, snapshots, tools. Changes nothing."""
+"""Find the files that runs have left on the masters: old data, snapshots and tools. This changes nothing."""
 
 from __future__ import annotations
 
@@ -17,23 +17,23 @@ from orchestrator.errors import UnreachableError, suggest_command
 FACTS = {"observe/leftovers.sh": "kept made missing released"}
 
 
-async def find_leftovers(cluster: Cluster, run: str, views: Mapping[str, HostFacts]) -> dict[str, Left]:
+async def find_leftovers(cluster: Cluster, run: str, facts_by_host: Mapping[str, HostFacts]) -> dict[str, Left]:
     """Return what the run has left on each master. Raises UnreachableError."""
-    masters = masters_of(cluster.inventory, views, run)
-    found = await asyncio.gather(*(_left_on(cluster, master) for master in masters))
-    return {master.name: left for master, left in zip(masters, found, strict=True)}
+    masters = masters_of(cluster.inventory, facts_by_host, run)
+    results = await asyncio.gather(*(_query_leftovers(cluster, master) for master in masters))
+    return {master.name: leftovers for master, leftovers in zip(masters, results, strict=True)}
 
 
-async def _left_on(cluster: Cluster, master: Master) -> Left:
+async def _query_leftovers(cluster: Cluster, master: Master) -> Left:
     wal = (master.kept_wal, master.staged_wal) if master.kept_wal else ()
     others = (master.tool, f"{master.folder}/etcd", master.staged, *wal)
-    places = {"data": master.etcd.data, "member": master.etcd.member_path, "kept": master.kept}
-    values = {"state": master.state, "run": master.run, **places, "others": others}
+    paths = {"data": master.etcd.data, "member": master.etcd.member_path, "kept": master.kept}
+    values = {"state": master.state, "run": master.run, **paths, "others": others}
     output = await cluster.query(master.name, Script(file="observe/leftovers.sh", values=values))
     if output.exit_code != 0:
-        said = output.detail or output.stderr.decode("utf-8", "replace").strip()
+        detail = output.detail or output.stderr.decode("utf-8", "replace").strip()
         raise UnreachableError(
-            f"{master.name}: cannot check what run {master.run} left: {said}", suggest_command("check")
+            f"{master.name}: cannot check what run {master.run} left: {detail}", suggest_command("check")
         )
     facts = parse_facts(output.text)
     lines = (line.partition("\t") for line in facts.get("made", "").splitlines())

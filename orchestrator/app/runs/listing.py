@@ -1,4 +1,4 @@
-"""Reads what the masters know of the open run and of past ones, for `status` and `runs`. Changes nothing."""
+"""Read what the masters know about the open run and past runs, for `status` and `runs`. This changes nothing."""
 
 from __future__ import annotations
 
@@ -18,9 +18,10 @@ from orchestrator.errors import HaltedError
 
 
 async def find_with_plan(cluster: Cluster, run: str | None) -> tuple[RunState, Plan] | None:
-    """A run and its plan; without ``run``, the one that holds the masters, or None.
+    """Return the state and the plan of ``run``, or of the run that holds the masters, or None if no run is open.
 
-    Hundreds of workers are asked only if their phase may have begun. The masters know only that the one before it has.
+    There may be hundreds of workers, so they are queried only if their phase may have started. The masters cannot tell
+    that exactly: they know only whether the preceding phase has started.
     """
     state = await (find_run(cluster, run) if run else open_run(cluster, None))
     if state is None:
@@ -34,7 +35,7 @@ async def find_with_plan(cluster: Cluster, run: str | None) -> tuple[RunState, P
 
 
 async def assess_run(cluster: Cluster, state: RunState, plan: Plan) -> tuple[Outlook, tuple[Event, ...]]:
-    """Return where a run stands, and the events that this laptop's journal has for the run."""
+    """Return an assessment of a run's progress, and the run's events from the laptop's journal."""
     events = tuple(read_journal(run_folder(plan.inventory.cluster, state.run)))
     downtime = outage(plan, all_attempts(events, state.events))
     down = await down_in_run(cluster, state, plan)
@@ -42,15 +43,15 @@ async def assess_run(cluster: Cluster, state: RunState, plan: Plan) -> tuple[Out
 
 
 async def look_back(cluster: Cluster, most: int | None = None) -> RunHistory:
-    """Read the runs that the masters know, or the ``most`` newest."""
-    seen, unreadable = [], {}
+    """Read the history of the runs that the masters know, limited to the newest ``limit`` runs if that is given."""
+    readable, unreadable = [], {}
     for run in (await past_runs(cluster))[:most]:
         state = state_of(run, await ask_hosts(cluster, run, cluster.inventory.masters), cluster)
         try:
-            seen.append(Seen(await state.plan(cluster), state.records, state.undone_by))
+            readable.append(Seen(await state.plan(cluster), state.records, state.undone_by))
         except HaltedError as error:
             if state.plan_hosts:
                 unreadable[run] = error.message
             elif past.had_plan(state.records):
                 unreadable[run] = f"the plan of run {run} is missing on every master"
-    return RunHistory(past.past_runs(seen, unreadable), unreadable)
+    return RunHistory(past.past_runs(readable, unreadable), unreadable)

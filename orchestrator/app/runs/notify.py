@@ -1,4 +1,4 @@
-"""Tells others how an attempt has ended: by the operator's own program, and by an address."""
+"""Send notifications about the outcome of an attempt, through the operator's own command and to URLs."""
 
 from __future__ import annotations
 
@@ -14,30 +14,35 @@ from orchestrator.core.timeouts import NOTIFY_S
 
 REPORT = "ORCHESTRATOR_REPORT"
 ADDRESS = "ORCHESTRATOR_NOTIFY"
-"""Addresses to tell, separated by blanks. They contain passwords, and every host gets the plan with its inventory: so
-they are in the environment."""
+"""The environment variable with the URLs to notify, separated by spaces.
+
+The URLs contain passwords. They cannot be in the inventory, because every host receives it as part of the plan.
+"""
 
 
-async def notify(cluster: Cluster, page: Path | None) -> None:
-    """Run the program of `policies.notify`, with the path of the report in ``REPORT``, and tell each address of
-    ``ADDRESS``. A failure is told and changes nothing: the run has ended as it has."""
-    if page is None:
+async def notify(cluster: Cluster, report_page: Path | None) -> None:
+    """Run the command in `policies.notify`, and notify each URL in `ORCHESTRATOR_NOTIFY`.
+
+    The command finds the path of the JSON report in `ORCHESTRATOR_REPORT`. A failed notification is reported, but does
+    not affect the outcome of the run.
+    """
+    if report_page is None:
         return
-    await _run_program(cluster, page)
+    await _run_notify_command(cluster, report_page)
     addresses = os.environ.get(ADDRESS, "").split()
-    report = json.loads(page.with_suffix(".json").read_bytes()) if addresses else {}
+    report = json.loads(report_page.with_suffix(".json").read_bytes()) if addresses else {}
     for number, address in enumerate(addresses, 1):
         if failure := await asyncio.to_thread(send, address, report):
-            cluster.reporter.note(f"address {number} of {ADDRESS} was not told: {failure}")
+            cluster.reporter.note(f"address {number} of {ADDRESS} was not notified: {failure}")
 
 
-async def _run_program(cluster: Cluster, page: Path) -> None:
-    """The program is always the one in this laptop's inventory: a plan may come from the hosts."""
+async def _run_notify_command(cluster: Cluster, report_page: Path) -> None:
+    """Run the command from the laptop's inventory, never the one in the plan, which may come from the hosts."""
     argv = cluster.inventory.policies.notify
     if not argv:
         return
     cluster.reporter.note(f"running {argv[0]}, as `policies.notify` says")
-    env = {**os.environ, REPORT: str(page.with_suffix(".json"))}
-    outcome = await run_program(argv, env, NOTIFY_S, page.with_name("notify.log"), cluster.clock)
+    env = {**os.environ, REPORT: str(report_page.with_suffix(".json"))}
+    outcome = await run_program(argv, env, NOTIFY_S, report_page.with_name("notify.log"), cluster.clock)
     if outcome.exit_code != 0:
         cluster.reporter.note(f"{argv[0]} failed: {outcome.detail}")

@@ -1,4 +1,4 @@
-"""Finds out what runs of this program have left down, so that no command ends without saying it."""
+"""Find the components that runs have stopped and not restarted, so that every command can report them on exit."""
 
 from __future__ import annotations
 
@@ -16,13 +16,17 @@ from orchestrator.errors import InterruptedRunError, NotConfirmedError, Orchestr
 
 FACTS = {"lib/run_facts.sh": "hold", "observe/run.sh": "run"}
 
-_CHAIN_MAX = 10
-"""How many runs are followed, each undone or taken over by the next. A host's plan could name a cycle."""
+_MAX_CHAIN_LENGTH = 10
+"""The longest chain of undone or taken-over runs to follow. It is limited because a host's plan could form a cycle."""
 
 
 async def add_what_is_down(cluster: Cluster, error: OrchestratorError) -> None:
-    """Add what is down to an error that does not say it yet. After Ctrl-C, nothing waits for hosts."""
-    if cluster.was_free and isinstance(error, NotConfirmedError):  # nothing has run since that probe
+    """Record in an error which components are down, unless it already says so.
+
+    After Ctrl-C this is skipped, so that the operator does not wait for the hosts.
+    """
+    # The last probe saw no claim or hold, and an unconfirmed plan has run nothing since.
+    if cluster.was_free and isinstance(error, NotConfirmedError):
         error.down = {}
     if error.down is None and not isinstance(error, InterruptedRunError):
         with suppress(OrchestratorError, TimeoutError):
@@ -31,25 +35,25 @@ async def add_what_is_down(cluster: Cluster, error: OrchestratorError) -> None:
 
 
 async def down_in_cluster(cluster: Cluster) -> Down:
-    """Find what is down because of any run that claims or holds a host. Raises OrchestratorError."""
+    """Return the components that are down because of any run that claims or holds a host. Raises OrchestratorError."""
     facts = await ask_hosts(cluster, "", cluster.inventory.stopped)
     holds = {host: parse_hold(fact["hold"]) for host, fact in facts.items() if "hold" in fact}
     runs = {parse_run(fact.get("run", "")) for fact in facts.values()} | set(holds.values())
     down: dict[str, tuple[Component, ...]] = {}
-    for run in sorted(filter(None, runs)):  # the newest last
-        down |= await _down_after(cluster, run, _CHAIN_MAX)
+    for run in sorted(filter(None, runs)):  # oldest first, so that the newest run takes precedence
+        down |= await _down_after(cluster, run, _MAX_CHAIN_LENGTH)
     return dict.fromkeys(holds, (Component.UNKNOWN,)) | down
 
 
-async def down_in_run(cluster: Cluster, state: RunState, plan: Plan, depth: int = _CHAIN_MAX) -> Down:
-    """Find what one run, and the runs that it has undone or taken over, have left down."""
+async def down_in_run(cluster: Cluster, state: RunState, plan: Plan, depth: int = _MAX_CHAIN_LENGTH) -> Down:
+    """Return the components that a run, and the runs that it has undone or taken over, have left down."""
     if plan.kind != "unlock" and is_released(plan, state.records):
         return {}
     return still_down(plan, state.records, await down_before(cluster, plan, depth))
 
 
-async def down_before(cluster: Cluster, plan: Plan, depth: int = _CHAIN_MAX) -> Down:
-    """Find what was down when the run began, because of the run that it undoes or takes over."""
+async def down_before(cluster: Cluster, plan: Plan, depth: int = _MAX_CHAIN_LENGTH) -> Down:
+    """Return the components that were already down when a run started, because of the run it undoes or takes over."""
     if not plan.undoes or plan.kind == "finish" or not depth:
         return {}
     return await _down_after(cluster, plan.undoes, depth - 1)
@@ -59,6 +63,6 @@ async def _down_after(cluster: Cluster, run: str, depth: int) -> Down:
     state = state_of(run, await ask_hosts(cluster, run, cluster.inventory.stopped), cluster)
     try:
         plan = await state.plan(cluster)
-    except OrchestratorError:  # without its plan, only the holds show what it did
+    except OrchestratorError:  # without the plan, only the holds show which hosts the run has stopped
         return {host: (Component.UNKNOWN,) for host, holder in state.holds.items() if holder == run}
     return await down_in_run(cluster, state, plan, depth)

@@ -1,4 +1,4 @@
-"""Writes the report of a run next to its journal, or that of a rehearsal: JSON, HTML and Markdown."""
+"""Write the report of a run or a rehearsal as JSON, HTML and Markdown. A run's report is stored with its journal."""
 
 from __future__ import annotations
 
@@ -30,81 +30,87 @@ DOCUMENT = "report.json"
 
 
 def write_after(plan: Plan, clock: SystemClock, end: End | None = None) -> Path | None:
-    """Write the report at the end of an attempt; return its HTML page. Never raises: the run has ended as it has, and
-    a report that cannot be written changes nothing about that."""
-    folder = run_folder(plan.inventory.cluster, plan.run)
+    """Write the report at the end of an attempt, and return the path of its HTML page.
+
+    This never raises, because a failure to write the report must not affect the outcome of the run. It logs the
+    failure and returns None instead.
+    """
+    directory = run_folder(plan.inventory.cluster, plan.run)
     try:
-        events = tuple(read_journal(folder))
-        return write(folder, make_report(plan, events, clock.now_utc(), clock.time(), end=end))
+        events = tuple(read_journal(directory))
+        return write(directory, make_report(plan, events, clock.now_utc(), clock.time(), end=end))
     except Exception:
         logging.getLogger(__name__).exception("cannot write the report of run %s", plan.run)
         return None
 
 
 async def make_again(cluster: Cluster, run: str | None) -> tuple[Report, Path]:
-    """Write the report of a run, or of the newest, once more, with what its hosts tell; return it and its HTML page.
+    """Regenerate the report of ``run``, or of the newest run. Return the report and the path of its HTML page.
 
-    This laptop's own report is taken if it knows the newest attempt: it has the result, too. Raises OrchestratorError.
+    The laptop's existing report is reused if it covers the newest attempt, because only that report has the result.
+    Otherwise the report is built from the journal and the hosts' records. Raises OrchestratorError.
     """
     state = await (find_run(cluster, run) if run else newest_run(cluster))
     plan = await state.plan(cluster)
-    folder = run_folder(plan.inventory.cluster, plan.run)
-    known = _known(folder, state)
-    if known is None:
-        events = all_attempts(read_journal(folder), state.events)
+    directory = run_folder(plan.inventory.cluster, plan.run)
+    report = _read_current_report(directory, state)
+    if report is None:
+        events = all_attempts(read_journal(directory), state.events)
         now_utc, now_s = cluster.clock.now_utc(), cluster.clock.time()
-        known = make_report(
+        report = make_report(
             plan,
             events,
             now_utc,
             now_s,
             is_done=is_released(plan, state.records),
-            is_running=any(it.is_held for it in state.claims.values()),
+            is_running=any(claim.is_held for claim in state.claims.values()),
         )
-    folder.mkdir(mode=0o700, parents=True, exist_ok=True)
-    return known, write(folder, known)
+    directory.mkdir(mode=0o700, parents=True, exist_ok=True)
+    return report, write(directory, report)
 
 
-def _known(folder: Path, state: RunState) -> Report | None:
-    """The report that this laptop has written at the end of the newest attempt. It has the proof, too."""
+def _read_current_report(directory: Path, state: RunState) -> Report | None:
+    """Return the laptop's report if it was written at the end of the newest attempt, and so includes the proof."""
     try:
-        found = read_report((folder / DOCUMENT).read_bytes())
+        report = read_report((directory / DOCUMENT).read_bytes())
     except NewerFormatError as error:
-        raise UsageError(f"{folder / DOCUMENT} is {error}") from error
+        raise UsageError(f"{directory / DOCUMENT} is {error}") from error
     except (OSError, ValueError):
         return None
-    is_newest = bool(found.attempts) and number(found.attempts[-1].attempt) == state.newest_attempt
-    return found if is_newest and found.result else None
+    is_newest = bool(report.attempts) and number(report.attempts[-1].attempt) == state.newest_attempt
+    return report if is_newest and report.result else None
 
 
-def write(folder: Path, report: Report) -> Path:
-    """Write the three files; return the HTML page. Raises OSError."""
+def write(directory: Path, report: Report) -> Path:
+    """Write a run's report in all three formats, and return the path of the HTML page. Raises OSError."""
     templates = read_templates()
     texts = {DOCUMENT: report.model_dump_json(indent=2)}
     texts |= {name: page(templates, template, report) for name, template in FILES.items()}
-    return _write_files(folder, texts)
+    return _write_files(directory, texts)
 
 
-def write_rehearsal(folder: Path, address: str, found: Rehearsal) -> Path:
-    """Write the three files of a rehearsal; return the HTML page. Raises UsageError."""
+def write_rehearsal(directory: Path, address: str, rehearsal: Rehearsal) -> Path:
+    """Write a rehearsal's report in all three formats, and return the path of the HTML page. Raises UsageError."""
     templates = read_templates()
-    about = {"when": SystemClock().now_utc(), "who": f"{laptop()}, with orchestrator {this_release()}"}
-    texts = {DOCUMENT: rehearsal_json(address, found).model_dump_json(indent=2)}
-    for kind in ("html", "md"):
-        texts[f"report.{kind}"] = rehearsal_page(templates, f"report/rehearsal.{kind}", address, found, about)
+    header = {"when": SystemClock().now_utc(), "who": f"{laptop()}, with orchestrator {this_release()}"}
+    texts = {DOCUMENT: rehearsal_json(address, rehearsal).model_dump_json(indent=2)}
+    for extension in ("html", "md"):
+        texts[f"report.{extension}"] = rehearsal_page(
+            templates, f"report/rehearsal.{extension}", address, rehearsal, header
+        )
     try:
-        folder.mkdir(mode=0o700, parents=True, exist_ok=True)
-        return _write_files(folder, texts)
+        directory.mkdir(mode=0o700, parents=True, exist_ok=True)
+        return _write_files(directory, texts)
     except OSError as error:
-        raise refused(folder, error) from error
+        raise refused(directory, error) from error
 
 
-def _write_files(folder: Path, texts: dict[str, str]) -> Path:
-    """Write each file by a rename, readable only by this user; return the HTML page."""
+def _write_files(directory: Path, texts: dict[str, str]) -> Path:
+    """Write each file atomically and readable only by its owner. Return the path of the HTML page."""
     for name, text in texts.items():
-        part = folder / f".{name}.part"
+        part = directory / f".{name}.part"
         part.unlink(missing_ok=True)
         with open(os.open(part, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "w", encoding="utf-8") as file:  # noqa: PTH123
             file.write(text)
-        part.replace(folder / name)
-    return folder / "report.html"
+        part.replace(directory / name)
+    return directory / "report.html"

@@ -1,4 +1,7 @@
-"""Prepares `resume`, and refuses it if the run was undone, a master has lost its markers, or too few are left."""
+"""Prepare a run for `resume`.
+
+A run cannot be resumed if it was undone, if a master has lost its markers, or if too few masters are left.
+"""
 
 from __future__ import annotations
 
@@ -24,54 +27,57 @@ from orchestrator.formats import NEWER, is_newer
 
 
 async def prepare_resume(cluster: Cluster, run: str | None) -> tuple[LoadedRun, Plan]:
-    """Return the run once nobody holds it, and the plan for this attempt. Raises OrchestratorError."""
-    known = await load_run(cluster, run, resumes=True)
-    refuse_unrunnable(known)
-    known = await await_silence(cluster, known)
-    state, late = known.state, known.cluster.late
-    refuse_unrunnable(known)  # the wait may have read the plan again
-    if ended_before_replacement(known.plan, state):
-        return known, known.plan
-    refuse_forgetful(known.plan, state, late)
-    refuse_too_few(known.plan, state)
-    refuse_too_early(known.plan, state, late)
-    return known, await with_current_workers(known.cluster, known.plan)
+    """Wait until no laptop holds the run, and return the run and the plan for the new attempt.
+
+    Raises OrchestratorError if the run cannot be resumed.
+    """
+    loaded = await load_run(cluster, run, resumes=True)
+    refuse_unrunnable(loaded)
+    loaded = await await_silence(cluster, loaded)
+    state, late = loaded.state, loaded.cluster.late
+    refuse_unrunnable(loaded)  # the plan may have been reloaded during the wait
+    if ended_before_replacement(loaded.plan, state):
+        return loaded, loaded.plan
+    require_markers(loaded.plan, state, late)
+    refuse_too_few(loaded.plan, state)
+    refuse_too_early(loaded.plan, state, late)
+    return loaded, await with_current_workers(loaded.cluster, loaded.plan)
 
 
 def ended_before_replacement(plan: Plan, state: RunState) -> bool:
-    """Return whether the run is complete, and masters that have never seen it have since replaced some of its own."""
+    """Return whether the run is complete and some of its masters have since been replaced by new machines."""
     blank = blank_masters(plan, state.records)
-    is_new = bool(blank) and state.attempts.keys().isdisjoint(blank)
-    return is_new and is_released(plan, state.records) and not late_masters(plan, state.records)
+    were_replaced = bool(blank) and state.attempts.keys().isdisjoint(blank)
+    return were_replaced and is_released(plan, state.records) and not late_masters(plan, state.records)
 
 
-def refuse_unrunnable(known: LoadedRun) -> None:
+def refuse_unrunnable(loaded: LoadedRun) -> None:
     """Raise OrchestratorError if the run is undone, or if this release cannot or must not run its plan."""
-    plan, cluster = known.plan, known.cluster
-    refuse_undone(known.state)
-    following = way_out(plan, _phase(plan, known.state))
+    plan, cluster = loaded.plan, loaded.cluster
+    refuse_undone(loaded.state)
+    next_step = way_out(plan, _current_phase(plan, loaded.state))
     if not plan.can_run:
-        if is_released(plan, known.state.records):
+        if is_released(plan, loaded.state.records):
             raise RefusedError(f"run {plan.run} is complete: there is nothing to resume", suggest_command("runs"))
         raise HaltedError(
             f"run {plan.run} was planned by release e244001, whose steps this release cannot continue; "
-            f"{meaning_of(following)}",
-            following,
+            f"{meaning_of(next_step)}",
+            next_step,
         )
-    foreign = () if known.is_ours else foreign_parts(plan, cluster.inventory, cluster.scripts)
+    foreign = () if loaded.is_ours else foreign_parts(plan, cluster.inventory, cluster.scripts)
     if foreign and is_newer(plan.tool_version, __version__):
-        raise HaltedError(f"the plan of run {plan.run} is by {printable(plan.made_by)}: {NEWER}", following)
+        raise HaltedError(f"the plan of run {plan.run} is by {printable(plan.made_by)}: {NEWER}", next_step)
     if foreign:
         raise HaltedError(
             f"the masters' plan of run {plan.run} has parts that are not from this program or from your inventory: "
             f"{join_names(foreign)}; it names {printable(plan.made_by)}, and this is {this_release()}; resume from the "
-            f"laptop that began the run, or with its build and inventory; otherwise {meaning_of(following)}",
-            following,
+            f"laptop that started the run, or with its build and inventory; otherwise {meaning_of(next_step)}",
+            next_step,
         )
 
 
 def refuse_undone(state: RunState) -> None:
-    """Raises LockedError if another run has undone this one, or has begun to."""
+    """Raise LockedError if another run has undone this one or has started to."""
     if state.undone_by:
         raise LockedError(
             f"run {state.run} was undone by run {state.undone_by}",
@@ -79,36 +85,36 @@ def refuse_undone(state: RunState) -> None:
         )
 
 
-def refuse_forgetful(plan: Plan, state: RunState, late: Collection[str]) -> None:
-    """Raises HaltedError if a master has lost its markers of earlier phases: its data may be of any origin."""
-    if found := forgotten(plan, state.records, late):
-        state_folder = plan.inventory.host(next(iter(found))).paths.state
+def require_markers(plan: Plan, state: RunState, late: Collection[str]) -> None:
+    """Raise HaltedError if a master has lost the markers of earlier phases, so that its data is of unknown origin."""
+    if losses := forgotten(plan, state.records, late):
+        state_directory = plan.inventory.host(next(iter(losses))).paths.state
         raise HaltedError(
-            "; ".join(f"{host}: {what}" for host, what in found.items())
-            + f"; put its {state_folder} back and resume, or give the run up",
-            way_out(plan, _phase(plan, state), avoid=found),
+            "; ".join(f"{host}: {loss}" for host, loss in losses.items())
+            + f"; put its {state_directory} back and resume, or give the run up",
+            way_out(plan, _current_phase(plan, state), avoid=losses),
         )
 
 
 def refuse_too_few(plan: Plan, state: RunState) -> None:
-    """Raises RefusedError if the masters that are left cannot finish this restore."""
+    """Raise RefusedError if too few masters are left to finish this restore."""
     if plan.kind == "restore":
-        refuse_minority(plan, way_out(plan, _phase(plan, state), avoid=_lost(plan)))
+        refuse_minority(plan, way_out(plan, _current_phase(plan, state), avoid=_left_out_names(plan)))
 
 
 def refuse_too_early(plan: Plan, state: RunState, late: Collection[str]) -> None:
-    """Raises RefusedError if the run cannot go on without these masters for now."""
-    if late and (why := why_not_late(plan, state.records, late)):
+    """Raise RefusedError if the run cannot continue without the ``late`` masters, which are to catch up afterwards."""
+    if late and (reason := why_not_late(plan, state.records, late)):
         raise RefusedError(
-            f"run {state.run} cannot go on without {join_names(sorted(late))} for now: {why}; "
+            f"run {state.run} cannot continue without {join_names(sorted(late))} for now: {reason}; "
             "resume when all masters answer; for a master that is lost for good, use --without",
             suggest_command("resume", state.run),
         )
 
 
-def _phase(plan: Plan, state: RunState) -> PhaseName:
+def _current_phase(plan: Plan, state: RunState) -> PhaseName:
     return plan.phases[open_phase(plan, [record for records in state.records.values() for record in records])].name
 
 
-def _lost(plan: Plan) -> tuple[str, ...]:
+def _left_out_names(plan: Plan) -> tuple[str, ...]:
     return tuple(host.name for host in plan.inventory.left_out)

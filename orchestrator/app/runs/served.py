@@ -1,4 +1,7 @@
-"""Asks the API servers of a proven run what they serve, and all hosts who watches it. Changes nothing."""
+"""Verify what the API servers serve after a proven run, and find pods that still have watches from before it.
+
+This changes nothing on the hosts.
+"""
 
 from __future__ import annotations
 
@@ -19,94 +22,110 @@ from orchestrator.core.timeouts import SERVED_POLL_S
 from orchestrator.errors import HaltedError, UnprovenError
 
 VERIFY = "verify"
-"""The name under which progress is shown. It is not a phase of the plan: the run is complete before it."""
-_RECOUNTS, _RECOUNT_AFTER_S = 6, 5.0
-"""Together twice the life of an API server's lease."""
+"""The label under which progress is shown. It is not a phase of the plan, because the run is already complete."""
+_MAX_RECOUNTS, _RECOUNT_INTERVAL_S = 6, 5.0
+"""Together, the recounts last twice as long as an API server's lease."""
 
 
 async def ask_api_servers(cluster: Cluster, plan: Plan, proof: Proof | None, wait_s: float) -> tuple[ApiAnswers, ...]:
-    """The answers of all API servers; none if the plan restores nothing. Asks again for ``wait_s`` if they are not yet
-    as they should be. Does not fail: an answer says why it is missing."""
-    looks = {host: look for host, look in api_looks(plan).items() if host in cluster.opened.hosts}
-    if not looks:
+    """Query all API servers, and retry for up to ``wait_s`` until their responses are as expected.
+
+    The result is empty if the plan restores nothing. This never fails: a failed query yields a response with the
+    reason.
+    """
+    scripts = {host: script for host, script in api_looks(plan).items() if host in cluster.opened.hosts}
+    if not scripts:
         return ()
-    cluster.reporter.phase(VERIFY, "etcd is proven; asking the API servers what they serve", tuple(looks))
+    cluster.reporter.phase(VERIFY, "etcd is proven; asking the API servers what they serve", tuple(scripts))
     deadline = cluster.clock.monotonic() + wait_s
-    answers = await _ask_all(cluster, looks)
-    while failures := judge_alive(plan, answers, proof):
+    responses = await _query_all(cluster, scripts)
+    while failures := judge_alive(plan, responses, proof):
         if cluster.clock.monotonic() >= deadline or cluster.stop.requested:
             break
         cluster.reporter.waiting(VERIFY, {failure.host or "cluster": failure.what for failure in failures})
         await cluster.clock.sleep(SERVED_POLL_S)
-        if not judge_servers(plan, answers):  # only controllers are missing, and a watch waits 10 s for the kubelets
-            later = await _ask_all(cluster, {host: without_watch(look) for host, look in looks.items()}, shown=False)
-            answers = tuple(map(ApiAnswers.with_renewals_of, later, answers))
-        if judge_servers(plan, answers):  # not `else`: only a round with a watch may blame a server or a Node
-            answers = await _ask_all(cluster, looks)
-    return answers
+        # If only controllers are missing, skip the watch, which waits 10 s for the kubelets.
+        if not judge_servers(plan, responses):
+            newer = await _query_all(
+                cluster, {host: without_watch(script) for host, script in scripts.items()}, show_progress=False
+            )
+            responses = tuple(map(ApiAnswers.with_renewals_of, newer, responses))
+        # This is not an `else`: a server or a Node may be reported as failed only by a query that includes the watch.
+        if judge_servers(plan, responses):
+            responses = await _query_all(cluster, scripts)
+    return responses
 
 
 async def judge_settled(
-    cluster: Cluster, plan: Plan, answers: Sequence[ApiAnswers], proof: Proof | None, evidence: Evidence | None
+    cluster: Cluster, plan: Plan, responses: Sequence[ApiAnswers], proof: Proof | None, evidence: Evidence | None
 ) -> tuple[Served, Evidence | None]:
-    """Judge the answers. Count again while the only failures are differences that short-lived objects can cause."""
-    served, looks = judge_served(plan, answers, proof, evidence), api_looks(plan)
-    for _ in range(_RECOUNTS):
+    """Judge the API servers' responses, and return the result with the updated evidence.
+
+    The objects are counted again as long as the only failures are differences that short-lived objects can cause.
+    """
+    served, scripts = judge_served(plan, responses, proof, evidence), api_looks(plan)
+    for _ in range(_MAX_RECOUNTS):
         if cluster.stop.requested or not may_be_transient(plan, served, proof):
             break
         cluster.reporter.waiting(VERIFY, {failure.host or "cluster": failure.what for failure in served.failures})
-        await cluster.clock.sleep(_RECOUNT_AFTER_S)
-        again = await _ask_all(cluster, {old.host: without_watch(looks[old.host]) for old in answers}, shown=False)
+        await cluster.clock.sleep(_RECOUNT_INTERVAL_S)
+        newer = await _query_all(
+            cluster, {old.host: without_watch(scripts[old.host]) for old in responses}, show_progress=False
+        )
         evidence = evidence and await count_again(cluster, plan, evidence)
-        served = judge_served(plan, tuple(map(ApiAnswers.with_renewals_of, again, answers)), proof, evidence)
+        served = judge_served(plan, tuple(map(ApiAnswers.with_renewals_of, newer, responses)), proof, evidence)
     return served, evidence
 
 
-async def _ask_all(cluster: Cluster, looks: Mapping[str, Script], *, shown: bool = True) -> tuple[ApiAnswers, ...]:
-    ask = _ask_with_progress if shown else _ask
-    return tuple(await asyncio.gather(*(ask(cluster, host, look) for host, look in looks.items())))
+async def _query_all(
+    cluster: Cluster, scripts: Mapping[str, Script], *, show_progress: bool = True
+) -> tuple[ApiAnswers, ...]:
+    query = _query_with_progress if show_progress else _query
+    return tuple(await asyncio.gather(*(query(cluster, host, script) for host, script in scripts.items())))
 
 
-async def _ask_with_progress(cluster: Cluster, host: str, look: Script) -> ApiAnswers:
+async def _query_with_progress(cluster: Cluster, host: str, script: Script) -> ApiAnswers:
     step = f"{VERIFY}.api/{host}"
     cluster.reporter.step(host, step, "acting", "count the objects, and watch until every kubelet renews its lease")
-    answers = await _ask(cluster, host, look)
+    response = await _query(cluster, host, script)
     cluster.reporter.step(host, step, "done")
-    return answers
+    return response
 
 
-async def _ask(cluster: Cluster, host: str, look: Script) -> ApiAnswers:
-    output = await cluster.query(host, look)
+async def _query(cluster: Cluster, host: str, script: Script) -> ApiAnswers:
+    output = await cluster.query(host, script)
     if output.exit_code != 0:
-        said = output.detail or output.stderr.decode("utf-8", "replace").strip()
-        if host not in cluster.remotes:  # there was never a connection, so asking again cannot help
-            return ApiAnswers(host=host, unasked=f"the probe failed: {said}")
-        return ApiAnswers(host=host, fault=f"the probe failed: {said}")
+        detail = output.detail or output.stderr.decode("utf-8", "replace").strip()
+        if host not in cluster.remotes:  # there never was a connection, so a retry cannot help
+            return ApiAnswers(host=host, unasked=f"the probe failed: {detail}")
+        return ApiAnswers(host=host, fault=f"the probe failed: {detail}")
     return read_api(host, output.text)
 
 
 def api_error(served: Served | None) -> UnprovenError | None:
-    """What to raise if the API is not proven; its next step shows more of the first failure."""
+    """Return the error to raise if the API is not proven. Its suggested command investigates the first failure."""
     if served is None or not served.failures:
         return None
-    words = "; ".join(truncate_list([str(failure) for failure in served.failures]))
-    return UnprovenError(f"etcd is proven, the API is not: {words}", served.next_step)
+    failures = "; ".join(truncate_list([str(failure) for failure in served.failures]))
+    return UnprovenError(f"etcd is proven, the API is not: {failures}", served.next_step)
 
 
 async def ask_for_old_pods(cluster: Cluster, plan: Plan) -> tuple[OldPods, tuple[str, ...]]:
-    """Find the pods that are older than the restored cluster, and the hosts that could not say."""
-    looks = {host: look for host, look in looks_at_pods(plan).items() if host in cluster.opened.hosts}
-    outputs = await asyncio.gather(*(cluster.query(host, look) for host, look in looks.items()))
-    ages = {host: read_ages(output.text) for host, output in zip(looks, outputs, strict=True) if output.exit_code == 0}
-    return find_old_pods(ages), tuple(host for host in looks if host not in ages)
+    """Return the pods that started before the cluster was restored, and the hosts that could not be queried."""
+    scripts = {host: script for host, script in looks_at_pods(plan).items() if host in cluster.opened.hosts}
+    outputs = await asyncio.gather(*(cluster.query(host, script) for host, script in scripts.items()))
+    ages = {
+        host: read_ages(output.text) for host, output in zip(scripts, outputs, strict=True) if output.exit_code == 0
+    }
+    return find_old_pods(ages), tuple(host for host in scripts if host not in ages)
 
 
-def old_pods_error(found: OldPods) -> HaltedError | None:
-    """What to raise if pods watch with old revisions."""
-    if not found:
+def old_pods_error(old_pods: OldPods) -> HaltedError | None:
+    """Return the error to raise if pods still have watches from before the restore."""
+    if not old_pods:
         return None
-    number = sum(len(names) for names in found.values())
-    words = (
-        f"{pluralize(number, 'pod')} on {', '.join(truncate_list(tuple(found)))} kept watches from before the restore"
+    count = sum(len(names) for names in old_pods.values())
+    summary = (
+        f"{pluralize(count, 'pod')} on {', '.join(truncate_list(tuple(old_pods)))} kept watches from before the restore"
     )
-    return HaltedError(f"{words}: changes may be missed until the containers restart", END_OLD_PODS)
+    return HaltedError(f"{summary}: changes may be missed until the containers restart", END_OLD_PODS)

@@ -1,4 +1,7 @@
-"""Takes over a run once its holder has ended or is silent: to continue it, undo it, or replace it by a new restore."""
+"""Take over a run in order to resume it, undo it, or replace it with a new restore.
+
+This is allowed once the laptop that holds the run has exited or its heartbeat is stale.
+"""
 
 from __future__ import annotations
 
@@ -31,20 +34,20 @@ from orchestrator.errors import (
 )
 
 LOOK_EVERY_S = 10.0
-"""Shorter than the interval of heartbeats: a holder that is alive is heard within two or three looks."""
+"""The interval between polls. It is shorter than the heartbeat's, so a live holder shows within two or three polls."""
 
 
 @dataclass(frozen=True, slots=True)
 class Predecessor:
-    """The run that a new restore takes over from, and its plan if that can be read."""
+    """The run that a new restore takes over from, and its plan if that is readable."""
 
     run: str
     plan: Plan | None
 
 
 async def find_predecessor(cluster: Cluster, run: str) -> Predecessor:
-    """Find the run to take over from, once its holder is silent. Raises OrchestratorError if it holds no master."""
-    state = await _silent_state(cluster, await find_run(cluster, run))
+    """Return the run to take over from, once its heartbeat is stale. Raises OrchestratorError if it holds no master."""
+    state = await _wait_until_abandoned(cluster, await find_run(cluster, run))
     if not state.claims:
         raise RefusedError(f"run {run} holds no master: there is nothing to take over", suggest_command("status"))
     try:
@@ -53,53 +56,62 @@ async def find_predecessor(cluster: Cluster, run: str) -> Predecessor:
         return Predecessor(run, None)
 
 
-async def refuse_open_run(cluster: Cluster, seen: Seen, taken_over: str) -> None:
-    """Raises LockedError if a run other than ``taken_over`` holds a host, with the way to take over from it."""
+async def refuse_open_run(cluster: Cluster, observation: Seen, taken_over: str) -> None:
+    """Raise LockedError if a run other than ``taken_over`` holds a host.
+
+    If that run can be taken over, the error explains how.
+    """
     try:
-        refuse_claimed(seen, taken_over)
+        refuse_claimed(observation, taken_over)
     except LockedError as error:
-        claims = [view.markers.claim for view in seen.views.values() if view.markers.claim]
+        claims = [facts.markers.claim for facts in observation.views.values() if facts.markers.claim]
         if taken_over or any(claim.is_held for claim in claims) or len({claim.run for claim in claims}) > 1:
             raise
-        run, following = claims[0].run, error.next_step
+        run, next_step = claims[0].run, error.next_step
         with suppress(OrchestratorError):
-            if (await (await find_run(cluster, run)).plan(cluster)).kind in UNDOS:  # resuming it would restore nothing
-                following = suggest_retry("--take-over", run)
+            open_plan = await (await find_run(cluster, run)).plan(cluster)
+            if open_plan.kind in UNDOS:  # resuming an undo would restore nothing
+                next_step = suggest_retry("--take-over", run)
         advice = f"if that run cannot finish, add --take-over {run}"
-        raise LockedError(with_advice(error.message, advice), following) from None
+        raise LockedError(with_advice(error.message, advice), next_step) from None
 
 
-def take_over_from(predecessor: Predecessor, plan: Plan, cluster: Cluster, views: Mapping[str, HostFacts]) -> Plan:
-    """Return the restore as one that takes over from that run."""
-    masters = masters_of(plan.inventory, views, plan.run)
+def take_over_from(
+    predecessor: Predecessor, plan: Plan, cluster: Cluster, facts_by_host: Mapping[str, HostFacts]
+) -> Plan:
+    """Return the restore plan, amended to take over from the predecessor."""
+    masters = masters_of(plan.inventory, facts_by_host, plan.run)
     phases = taking_over(plan.phases, masters, predecessor.run, predecessor.plan)
     lost = (*plan.lost, f"run {predecessor.run}: it can no longer be resumed or undone; its kept data stays")
     changes = {"undoes": predecessor.run, "phases": phases, "files": used_by(phases, cluster.scripts), "lost": lost}
     return plan.model_copy(update=changes)
 
 
-async def await_silence(cluster: Cluster, known: LoadedRun) -> LoadedRun:
-    """Return the run as it is once nobody holds it. Raises LockedError if the holder is heard, or ends the run."""
-    state = await _silent_state(cluster, known.state)
-    return known if state is known.state else await load_run(cluster, state.run)
+async def await_silence(cluster: Cluster, loaded: LoadedRun) -> LoadedRun:
+    """Wait until no laptop holds the run, and return the run's current state.
+
+    Raises LockedError if the holder sends a heartbeat or ends the run in the meantime.
+    """
+    state = await _wait_until_abandoned(cluster, loaded.state)
+    return loaded if state is loaded.state else await load_run(cluster, state.run)
 
 
-async def _silent_state(cluster: Cluster, state: RunState) -> RunState:
-    silent_s = -1
+async def _wait_until_abandoned(cluster: Cluster, state: RunState) -> RunState:
+    heartbeat_age_s = -1
     while claim := heard(state.claims.values()):
         assert claim.silent_s is not None
         if is_abandoned(run_folder(cluster.inventory.cluster, state.run), state.newest_name):
             cluster.reporter.note(f"run {state.run}: its process on this laptop is gone; taking over")
             break
-        if claim.silent_s <= silent_s:  # also if it is equal: else this loop might never end
+        if claim.silent_s <= heartbeat_age_s:  # an unchanged age counts as alive, or this loop might never end
             refuse_held(state)
-        silent_s = claim.silent_s
-        left_s = math.ceil(SILENT_S) - silent_s
+        heartbeat_age_s = claim.silent_s
+        remaining_s = math.ceil(SILENT_S) - heartbeat_age_s
         cluster.reporter.note(
-            f"run {state.run}: {claim.laptop} was last heard {silent_s} s ago; taking over in {left_s} s if it stays "
-            "silent"
+            f"run {state.run}: the last heartbeat of {claim.laptop} was {heartbeat_age_s} s ago; "
+            f"taking over in {remaining_s} s unless another arrives"
         )
-        await cluster.clock.sleep(min(LOOK_EVERY_S, left_s))
+        await cluster.clock.sleep(min(LOOK_EVERY_S, remaining_s))
         state = await find_run(cluster, state.run)
         if not state.claims:
             raise LockedError(f"run {state.run} has ended meanwhile", suggest_command("status", state.run))

@@ -1,4 +1,4 @@
-"""The rolling restart of the workers: as a run of its own, and in a resumed run."""
+"""Plan the rolling restart of the workers, either as a run of its own or as part of a resumed run."""
 
 from __future__ import annotations
 
@@ -23,68 +23,71 @@ from orchestrator.etcd.members import AnswerError
 
 
 def with_restart(cluster: Cluster, how: str) -> Cluster:
-    """The cluster with this policy for restarts, unless ``how`` is empty. Raises UsageError."""
+    """Return the cluster with the given restart policy, or unchanged if ``policy`` is empty. Raises UsageError."""
     if not how:
         return cluster
-    known = [it.value for it in Restart if it is not Restart.NONE]
-    if how not in known:
-        raise UsageError(f"unknown restart {how} (expected {', '.join(known)})")
+    choices = [restart.value for restart in Restart if restart is not Restart.NONE]
+    if how not in choices:
+        raise UsageError(f"unknown restart {how} (expected {', '.join(choices)})")
     return replace(cluster, inventory=cluster.inventory.with_restart(Restart(how)))
 
 
 async def plan_workers(cluster: Cluster) -> Plan:
-    """The plan of a rolling restart alone."""
-    checked = await checking.check(
+    """Plan a run that only restarts the workers."""
+    preflight = await checking.check(
         cluster, None, frozenset(("quorum-healthy", "volumes-policy")), checking.without_tool(cluster)
     )
-    refusals.refuse_claimed(checked.seen)
-    refusals.refuse_blocked(checked.findings)
-    run, views = new_run(cluster.clock), checked.seen.views
-    await _find_nodes(cluster, views)
-    phases = restart_workers(cluster.inventory, views, cluster.distro, run, laptop())
+    refusals.refuse_claimed(preflight.seen)
+    refusals.refuse_blocked(preflight.findings)
+    run, facts_by_host = new_run(cluster.clock), preflight.seen.views
+    await _resolve_node_names(cluster, facts_by_host)
+    phases = restart_workers(cluster.inventory, facts_by_host, cluster.distro, run, laptop())
     estimate = brief(len(cluster.inventory.workers) * 60)
-    return plan_with_header(cluster, "workers", run, views, phases, estimate, findings=checked.findings)
+    return plan_with_header(cluster, "workers", run, facts_by_host, phases, estimate, findings=preflight.findings)
 
 
-async def _find_nodes(cluster: Cluster, views: Mapping[str, HostFacts]) -> None:
-    """Match the workers whose kubelet does not name its Node with the live cluster's Nodes."""
-    workers = [host for host in cluster.inventory.workers if host.name in views]
-    member = member_to_ask(views)
-    if member is None or all(names_its_node(host, views[host.name]) for host in workers):
+async def _resolve_node_names(cluster: Cluster, facts_by_host: Mapping[str, HostFacts]) -> None:
+    """Match the live cluster's Nodes to the workers whose kubelet configuration does not name their Node."""
+    workers = [host for host in cluster.inventory.workers if host.name in facts_by_host]
+    member = member_to_ask(facts_by_host)
+    if member is None or all(names_its_node(host, facts_by_host[host.name]) for host in workers):
         return
     try:
         nodes = await read_live_nodes(cluster, member)
     except AnswerError as error:
-        cluster.reporter.note(f"cannot read the Nodes ({error}): the workers' names in the inventory stand for them")
+        cluster.reporter.note(f"cannot read the Nodes ({error}): using the workers' names from the inventory instead")
         return
-    cluster.inventory = complete(cluster.inventory, views, {node.name: node.address for node in nodes})
+    cluster.inventory = complete(cluster.inventory, facts_by_host, {node.name: node.address for node in nodes})
 
 
 async def with_current_workers(cluster: Cluster, plan: Plan) -> Plan:
-    """Return a resumed run's plan with the workers as the inventory and their hosts describe them today."""
+    """Return a resumed run's plan, updated to the current inventory and facts of the workers."""
     if plan.phase(PhaseName.WORKERS) is None:
         return plan
-    seen = await cluster.observe([host.name for host in cluster.inventory.workers], all_must_answer=False)
+    observation = await cluster.observe([host.name for host in cluster.inventory.workers], all_must_answer=False)
     nodes = dict.fromkeys(plan.snapshot.nodes if plan.snapshot else (), "")
-    current = complete(as_planned(cluster.inventory, plan.inventory, seen.views), seen.views, nodes)
+    current = complete(as_planned(cluster.inventory, plan.inventory, observation.views), observation.views, nodes)
     merged = merge_workers(plan, current)
     if not workers_differ(plan.inventory, merged):
         return plan
     cluster.reporter.note("the workers differ from those of the plan: planning their restart again")
-    masters = await cluster.observe([host.name for host in plan.inventory.stopped], all_must_answer=False)
-    return with_workers(plan, merged, seen.views | masters.views, cluster.distro, cluster.scripts)
+    master_observation = await cluster.observe([host.name for host in plan.inventory.stopped], all_must_answer=False)
+    return with_workers(plan, merged, observation.views | master_observation.views, cluster.distro, cluster.scripts)
 
 
 async def open_workers_run(cluster: Cluster) -> RunState | None:
-    """The open run that still has to restart its workers, if there is one."""
+    """Return the open run that has yet to restart its workers, or None if no run is open.
+
+    Raises LockedError if the run is in progress or has not reached its workers yet.
+    """
     try:
         state = await find_run(cluster, None)
     except UsageError:
         return None
     refuse_held(state)
     plan = (await load_run(cluster, state.run)).plan
-    begun = {record.step for records in state.records.values() for record in records}
-    api = plan.phase(PhaseName.START)
-    if api and not any(step.name in begun for step in api.steps):
+    started_steps = {record.step for records in state.records.values() for record in records}
+    start_phase = plan.phase(PhaseName.START)
+    if start_phase and not any(step.name in started_steps for step in start_phase.steps):
         raise LockedError(f"run {plan.run} has not reached its workers yet", suggest_command("resume", plan.run))
     return state

@@ -1,4 +1,7 @@
-"""`check`: looks at every host once and runs every check. Changes nothing."""
+"""Run the preflight checks: gather facts from every host once, and evaluate all checks on them.
+
+This changes nothing on the hosts.
+"""
 
 from __future__ import annotations
 
@@ -32,20 +35,23 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class Checked:
-    """All findings, and the answers of the hosts that they are based on."""
+    """The findings of the preflight checks, and the facts about the hosts and the snapshot that they are based on."""
 
     findings: tuple[Finding, ...]
     seen: Seen
     snapshot: SnapshotFacts | None
 
-    def refuse(self, inventory: Inventory, taken_over: str = "", following: NextStep | None = None) -> None:
-        """Raises OrchestratorError if another run holds a host, a master does not answer, or a check blocks."""
+    def refuse(self, inventory: Inventory, taken_over: str = "", next_step: NextStep | None = None) -> None:
+        """Raise OrchestratorError if another run holds a host, a master is unreachable, or a check blocks.
+
+        ``next_step`` replaces the command that is suggested for a blocking check.
+        """
         refuse_claimed(self.seen, taken_over)
         self.seen.refuse_silent(inventory)
         try:
             refuse_blocked(self.findings)
         except RefusedError as error:
-            error.next_step = following or error.next_step
+            error.next_step = next_step or error.next_step
             raise
 
 
@@ -59,56 +65,61 @@ async def check(
     nodes: NodeAddresses | None = None,
     all_must_answer: bool = True,
 ) -> Checked:
-    """One observe round and every check, for a restore in the distribution's own way if no other is named.
+    """Gather facts from all hosts, and run every check for a restore.
 
-    ``kept_facts`` is the text of the facts stored with the snapshot, ``nodes`` are the snapshot's Nodes. Raises
-    OrchestratorError if a master does not answer and ``all_must_answer``; otherwise that is a finding.
+    ``method`` defaults to the distribution's own strategy. ``backup_metadata`` is the content of the metadata file
+    that is stored with the snapshot, and ``nodes`` are the snapshot's Nodes.
+
+    An unreachable master raises OrchestratorError if ``all_must_answer`` is true, and is a finding otherwise.
     """
     method = method or Method(known_strategy(cluster, ""))
     if all_must_answer:
         cluster.refuse_silent_masters()
     cluster.reporter.note(f"checking {pluralize(len(cluster.opened.hosts), 'host')}")
-    seen = await cluster.observe(all_must_answer=all_must_answer)
-    cluster.inventory = complete(cluster.inventory, seen.views, nodes or {})
-    findings = check_all(cluster.inventory, snapshot, seen.views, overrides, method)
+    observation = await cluster.observe(all_must_answer=all_must_answer)
+    cluster.inventory = complete(cluster.inventory, observation.views, nodes or {})
+    findings = check_all(cluster.inventory, snapshot, observation.views, overrides, method)
     if snapshot and kept_facts.strip():
         from orchestrator.core.checks.backup_facts import check_metadata  # `check` must start fast
 
-        changed = check_metadata(kept_facts, snapshot, cluster.inventory, seen.views)
-        findings = in_order((*findings, *(overridden(finding, overrides) for finding in changed)))
-    findings = in_order((*findings, *no_answer(cluster.inventory, seen.reasons, seen.slow)))
-    if "volumes-policy" not in overrides:  # without a restore no hook runs
-        findings += tuple(overridden(finding, overrides) for finding in await _missing_hooks(cluster))
-    return Checked(findings, seen, snapshot)
+        metadata_findings = check_metadata(kept_facts, snapshot, cluster.inventory, observation.views)
+        findings = in_order((*findings, *(overridden(finding, overrides) for finding in metadata_findings)))
+    findings = in_order((*findings, *no_answer(cluster.inventory, observation.reasons, observation.slow)))
+    if "volumes-policy" not in overrides:  # commands that restore nothing override this check, and run no hook
+        findings += tuple(overridden(finding, overrides) for finding in await _check_hook_executables(cluster))
+    return Checked(findings, observation, snapshot)
 
 
 async def diagnosed(
-    cluster: Cluster, checked: Checked, options: Sequence[str], *, compare_data: bool
+    cluster: Cluster, preflight: Checked, options: Sequence[str], *, compare_data: bool
 ) -> tuple[Checked, Diagnosis]:
-    """Examine the serving members, too, and diagnose the cluster. ``options`` are those for `plan`, if any."""
-    more = await examine(cluster, checked.seen.views, compare_data=compare_data)
-    checked = replace(checked, findings=in_order((*checked.findings, *more)))
-    if options and any(finding.name == "quorum-healthy" for finding in blockers(checked.findings)):
+    """Add the health checks of the serving members, and diagnose the cluster.
+
+    ``options`` are the command-line options for a suggested `plan` command. If there are none, it is not suggested.
+    """
+    health_findings = await examine(cluster, preflight.seen.views, compare_data=compare_data)
+    preflight = replace(preflight, findings=in_order((*preflight.findings, *health_findings)))
+    if options and any(finding.name == "quorum-healthy" for finding in blockers(preflight.findings)):
         options = (*options, "--override", "quorum-healthy")
-    plan = suggest_command("plan", *options) if options else None
-    return checked, diagnose(cluster.inventory, checked.seen.views, checked.findings, plan)
+    plan_command = suggest_command("plan", *options) if options else None
+    return preflight, diagnose(cluster.inventory, preflight.seen.views, preflight.findings, plan_command)
 
 
-async def _missing_hooks(cluster: Cluster) -> tuple[Finding, ...]:
-    """Blockers for programs of the volumes policy that are missing or not executable. Changes nothing."""
+async def _check_hook_executables(cluster: Cluster) -> tuple[Finding, ...]:
+    """Return a blocker for each executable of the volumes policy that is missing or cannot be executed."""
     policy = cluster.inventory.policies.volumes
     if not isinstance(policy, VolumesHook):
         return ()
     names = tuple(dict.fromkeys(argv[0] for argv in (policy.hook, policy.undo) if argv))
     if policy.on is HookPlace.LAPTOP:
         return tuple(hook_missing("", name) for name in names if not shutil.which(name))
-    places = [(host.name, name) for host in cluster.inventory.masters for name in names]
-    looks = (
-        cluster.query(host, Script(file="observe/is_program.sh", values={"program": name})) for host, name in places
+    targets = [(host.name, name) for host in cluster.inventory.masters for name in names]
+    queries = (
+        cluster.query(host, Script(file="observe/is_program.sh", values={"program": name})) for host, name in targets
     )
-    outputs = await asyncio.gather(*looks)
+    outputs = await asyncio.gather(*queries)
     findings = []
-    for (host, name), output in zip(places, outputs, strict=True):
+    for (host, name), output in zip(targets, outputs, strict=True):
         if output.exit_code is None and host in cluster.remotes:
             findings.append(unchecked("volumes-hook", host, f"whether {name} exists: {output.detail}", "check again"))
         elif output.exit_code:
@@ -117,23 +128,26 @@ async def _missing_hooks(cluster: Cluster) -> tuple[Finding, ...]:
 
 
 def known_strategy(cluster: Cluster, name: str) -> StrategyName:
-    """The strategy of that name, or the distribution's own. Raises UsageError."""
+    """Return the named strategy, or the distribution's default if ``name`` is empty.
+
+    Raises UsageError if the distribution does not support the strategy.
+    """
     aided = cluster.distro.aided
     match name or ("aided" if aided else "manual"):
         case "aided" if aided:
             return "aided"
         case "manual":
             return "manual"
-    known = "aided or manual" if aided else "manual"
-    raise UsageError(f"unknown strategy {name} for {cluster.inventory.distribution} (expected {known})")
+    choices = "aided or manual" if aided else "manual"
+    raise UsageError(f"unknown strategy {name} for {cluster.inventory.distribution} (expected {choices})")
 
 
-def method_of(name: StrategyName, brought: ToolFile | None, takes_over: str = "") -> Method:
-    """The options of a restore by that strategy, with the tool that the operator brings."""
-    tool = Tool(ToolPlace.HOST, brought.path, brought.version) if brought else None
-    return Method(name, brings_tool=bool(brought), tool=tool, takes_over=takes_over)
+def method_of(name: StrategyName, tool_file: ToolFile | None, takes_over: str = "") -> Method:
+    """Describe a restore for the checks: its strategy, the tool to upload, and the run that it takes over."""
+    tool = Tool(ToolPlace.HOST, tool_file.path, tool_file.version) if tool_file else None
+    return Method(name, brings_tool=bool(tool_file), tool=tool, takes_over=takes_over)
 
 
 def without_tool(cluster: Cluster) -> Method:
-    """The options for a check without a restore: it does not need etcd's tool."""
+    """Return the method for checks that precede no restore, and therefore must not require etcd's restore tool."""
     return Method(known_strategy(cluster, ""), brings_tool=True)

@@ -1,4 +1,4 @@
-"""The cluster of a command: chooses the adapters and opens the connections."""
+"""The cluster that a command works on, and the setup of its connections and adapters."""
 
 from __future__ import annotations
 
@@ -32,14 +32,25 @@ from orchestrator.ports import Connections, FileDistributor, Remote, Reporter
 if TYPE_CHECKING:
     from orchestrator.core.transfer.relay import Relay
 
-_NOT_ASKED = Output(None, failure=Failure.UNREACHABLE, detail="not asked, because of --late")
+_LATE_HOST_OUTPUT = Output(None, failure=Failure.UNREACHABLE, detail="not asked, because of --late")
 
 
 @dataclass(slots=True)
 class Cluster:
-    """The cluster of one command: its inventory, its open connections, and the scripts for its hosts. ``late`` are
-    masters that a resumed run goes on without for now. ``began_s`` is when the command began, by the monotonic
-    clock. ``was_free``: the last probe saw no claim and no hold on any host of the control plane."""
+    """The cluster that a command works on: its inventory, its open connections, and the scripts for its hosts.
+
+    Attributes:
+        connections: The open connections, and the failure of each host that could not be reached.
+        stop: Whether the operator has asked the command to stop.
+        host_key: Returns the fingerprint of a host's SSH key.
+        public_key: Returns a host's public SSH key.
+        ssh_port: Returns a host's SSH port.
+        create_distributor: Creates the adapter for master-to-master transfers, given the links and a rate limit.
+        late: The masters that a resumed run continues without for now.
+        log_in: Opens connections to further hosts.
+        started_s: When the command started, on the monotonic clock.
+        was_unclaimed: Whether the last probe saw no claim and no hold on any control plane host.
+    """
 
     inventory: Inventory
     distro: Distro
@@ -59,11 +70,11 @@ class Cluster:
 
     @property
     def remotes(self) -> dict[str, Remote]:
-        """The hosts that answer."""
+        """The connected hosts, by name."""
         return dict(self.opened.remotes)
 
     async def connect(self, hosts: Iterable[str]) -> None:
-        """Log in to those of the hosts that have not been tried yet."""
+        """Connect to those of the given hosts that have not been tried yet."""
         tried = self.opened.hosts
         if self.log_in and (untried := [host for host in hosts if host not in tried]):
             added = await self.log_in(untried)
@@ -71,40 +82,45 @@ class Cluster:
             self.opened.failures.update(added.failures)
 
     async def open_workers(self) -> None:
-        """Log in to the workers, too, if the command has begun without them."""
+        """Connect to the workers, if the command started without them."""
         await self.connect(host.name for host in self.inventory.workers)
 
     def command(self, script: Script) -> Command:
-        """The command that runs this script."""
+        """Return the command that runs a script on a host."""
         return script.command(self.scripts[script.file])
 
     async def query(self, host: str, script: Script, file_bytes: int = 0) -> Output:
-        """The host's answer to a read-only script, or the reason why there is none."""
+        """Run a read-only script on a host, and return its output or the reason why it failed.
+
+        ``file_bytes`` is the size limit for the output of a script that prints the content of files.
+        """
         return await self.opened.look(host, replace(self.command(script), file_bytes=file_bytes))
 
     async def observe(self, hosts: Collection[str] | None = None, *, all_must_answer: bool = True) -> Seen:
-        """Probe all hosts, or these, in one round, and complete the inventory with what they report.
+        """Gather facts from the given hosts, or from all, and complete the inventory with what they report.
 
-        Raises UnreachableError or LoginError if a master does not answer and ``all_must_answer``.
+        Raises UnreachableError or LoginError if a master is unreachable and ``all_must_answer`` is true.
         """
-        seen = await observe(self.inventory, self.opened, self.distro, self.scripts, self.clock, only=hosts)
+        observation = await observe(self.inventory, self.opened, self.distro, self.scripts, self.clock, only=hosts)
         if all_must_answer:
-            seen.refuse_silent(self.inventory)
-        self.inventory = complete(self.inventory, seen.views, {})
-        free = {name for name, view in seen.views.items() if not (view.markers.claim or view.markers.hold)}
-        self.was_free = all(host.name in free for host in self.inventory.stopped)
-        return seen
+            observation.refuse_silent(self.inventory)
+        self.inventory = complete(self.inventory, observation.views, {})
+        unclaimed = {
+            name for name, facts in observation.views.items() if not (facts.markers.claim or facts.markers.hold)
+        }
+        self.was_free = all(host.name in unclaimed for host in self.inventory.stopped)
+        return observation
 
     def leave_out(self, names: Collection[str]) -> Cluster:
-        """The same cluster and connections, without these masters and workers."""
+        """Return a cluster that shares these connections but leaves out the named masters and workers."""
         return replace(self, inventory=self.inventory.leave_out(names))
 
     def skip(self, workers: Iterable[Host]) -> Cluster:
-        """The same cluster without those of these workers that it still has."""
+        """Return a cluster that leaves out the given workers, ignoring any that are not workers in the inventory."""
         return self.leave_out({host.name for host in workers} & {host.name for host in self.inventory.workers})
 
     def refuse_silent_masters(self) -> None:
-        """Raises UnreachableError or LoginError if there is no connection to a master."""
+        """Raise UnreachableError or LoginError if a control plane host that is not late has no connection."""
         masters = {host.name for host in self.inventory.stopped if host.name not in self.late}
         refuse_silent({name: failure for name, failure in self.opened.failures.items() if name in masters})
 
@@ -113,42 +129,46 @@ class Cluster:
 async def open_cluster(
     inventory: Inventory, reporter: Reporter, *, workers_later: bool = False, late: Collection[str] = ()
 ) -> AsyncIterator[Cluster]:
-    """Logs in to every master and worker at once, but not to ``late`` masters: waiting for them would be outage.
+    """Connect to all masters and workers concurrently, and yield the cluster.
 
-    Raises RefusedError, or UsageError if a late host is not a master.
+    With ``workers_later``, the workers are left for ``Cluster.connect_workers``. The ``late`` masters are not
+    contacted, because waiting for them would prolong the outage.
+
+    Raises RefusedError for an unknown distribution, and UsageError if a late host is not a master.
     """
-    began_s = time.monotonic() - time.process_time()  # until here the process has only computed
-    unasked = {inventory.master(name).name: _NOT_ASKED for name in late}
+    # The process has not waited for anything yet, so its CPU time approximates its age.
+    started_s = time.monotonic() - time.process_time()
+    late_outputs = {inventory.master(name).name: _LATE_HOST_OUTPUT for name in late}
     distro = DISTROS.get(inventory.distribution)
     if distro is None:
         raise RefusedError(f"unknown distribution {inventory.distribution} (expected one of {', '.join(DISTROS)})")
     templates = read_templates()
-    later = {Role.BASTION, Role.SKIPPED, Role.WORKER} if workers_later else {Role.BASTION, Role.SKIPPED}
-    names = [host.name for host in inventory.hosts if host.role not in later and host.name not in unasked]
+    deferred_roles = {Role.BASTION, Role.SKIPPED, Role.WORKER} if workers_later else {Role.BASTION, Role.SKIPPED}
+    names = [host.name for host in inventory.hosts if host.role not in deferred_roles and host.name not in late_outputs]
     stop = Stop()
     with stop_on_signals(stop):
-        async with ConnectionPool(inventory, templates, SudoPasswords(inventory).of, patience=_patience()) as fleet:
+        async with ConnectionPool(inventory, templates, SudoPasswords(inventory).of, patience=_host_timeouts()) as pool:
             reporter.note(f"connecting to {pluralize(len(names), 'host')}")
-            opened = await fleet.open(names)
-            opened.failures.update(unasked)
+            connections = await pool.open(names)
+            connections.failures.update(late_outputs)
             yield Cluster(
                 inventory=inventory,
                 distro=distro,
                 scripts=Scripts(templates),
-                opened=opened,
+                opened=connections,
                 clock=SystemClock(),
                 reporter=reporter,
                 stop=stop,
-                host_key=fleet.host_key,
-                public_key=fleet.public_key,
-                ssh_port=fleet.port,
-                carrier=fleet.carrier,
-                late=frozenset(unasked),
-                log_in=fleet.open,
-                began_s=began_s,
+                host_key=pool.host_key,
+                public_key=pool.public_key,
+                ssh_port=pool.port,
+                carrier=pool.carrier,
+                late=frozenset(late_outputs),
+                log_in=pool.open,
+                began_s=started_s,
             )
 
 
-def _patience() -> Timeouts:
-    """Return the time limits for hosts. Raises UsageError if the variable is not a number of seconds."""
+def _host_timeouts() -> Timeouts:
+    """Return the timeouts for hosts. Raises UsageError if their environment variable is not a number of seconds."""
     return Timeouts.longer_by(parse_host_timeout(os.environ.get(HOST_TIMEOUT, "")) / LOOK_S)

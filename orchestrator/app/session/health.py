@@ -1,4 +1,4 @@
-"""Examine a cluster that has a quorum more closely, for `check`. Changes nothing."""
+"""Additional health checks that `check` runs on a cluster that has a quorum. They change nothing on the hosts."""
 
 from __future__ import annotations
 
@@ -21,25 +21,30 @@ if TYPE_CHECKING:
     from orchestrator.app.session.cluster import Cluster
 
 
-async def examine(cluster: Cluster, views: Mapping[str, HostFacts], *, compare_data: bool) -> tuple[Finding, ...]:
-    """Compare the members' data, and count the objects of a database that is full."""
-    members = serving({host.name: views[host.name] for host in cluster.inventory.masters if host.name in views})
-    full = with_alarm(members, "NOSPACE")
-    findings = (await _most_objects(cluster, full),) if full else ()
+async def examine(
+    cluster: Cluster, facts_by_host: Mapping[str, HostFacts], *, compare_data: bool
+) -> tuple[Finding, ...]:
+    """Compare the members' data and, if a database is full, report which resources have the most objects."""
+    members = serving(
+        {host.name: facts_by_host[host.name] for host in cluster.inventory.masters if host.name in facts_by_host}
+    )
+    full_member = with_alarm(members, "NOSPACE")
+    findings = (await _report_largest_resources(cluster, full_member),) if full_member else ()
     if len(members) < 2:
         return findings
     if skipped := why_not_compared(members, is_asked_for=compare_data):
         return (*findings, skipped)
     revision = common_revision(members)
     cluster.reporter.note("comparing the members' data")
-    hashes = {host: await _hash(cluster, view, revision) for host, view in members.items()}  # in turn: it blocks writes
+    # Query one member at a time, because computing a HashKV blocks the member's writes.
+    hashes = {host: await _query_hash_kv(cluster, facts, revision) for host, facts in members.items()}
     return (*findings, *compare_hashes(hashes, revision))
 
 
-async def _hash(cluster: Cluster, view: HostFacts, revision: int) -> HashKv | AnswerError:
-    assert view.member.config is not None
-    values = {**peer_values(view.member.config), "revision": str(revision)}
-    output = await cluster.query(view.host, Script(file="observe/hash.sh", values={**values}, timeout_s=HOLDS_S))
+async def _query_hash_kv(cluster: Cluster, facts: HostFacts, revision: int) -> HashKv | AnswerError:
+    assert facts.member.config is not None
+    values = {**peer_values(facts.member.config), "revision": str(revision)}
+    output = await cluster.query(facts.host, Script(file="observe/hash.sh", values={**values}, timeout_s=HOLDS_S))
     body = parse_http(output.text).body
     try:
         return parse_hash_kv(body)
@@ -47,20 +52,20 @@ async def _hash(cluster: Cluster, view: HostFacts, revision: int) -> HashKv | An
         return AnswerError(printable(output.detail or body.strip()[:100] or "no answer"))
 
 
-async def _most_objects(cluster: Cluster, view: HostFacts) -> Finding:
+async def _report_largest_resources(cluster: Cluster, facts: HostFacts) -> Finding:
     from orchestrator.app.session.live_keys import read_live_keys  # rarely needed, and `check` must start fast
 
     counts, names = Counter[str](), Names()
 
     def add(key: bytes, _revision: int) -> None:
-        resource = read_key(view.api.etcd_prefix.encode() + b"/", key).resource
+        resource = read_key(facts.api.etcd_prefix.encode() + b"/", key).resource
         if resource not in counts:
             names.keep(resource, 100)
         counts[resource] += 1
 
     try:
-        await read_live_keys(cluster, view, "counting", add)
+        await read_live_keys(cluster, facts, "counting", add)
     except AnswerError as error:
         return unchecked("live-alarm", "", f"what fills the database: {error}", "run `snapshot inspect` on a backup")
-    most = ", ".join(f"{number:,} {printable(resource)}" for resource, number in counts.most_common(5))
-    return Finding(name="live-alarm", severity=Severity.INFO, what=f"the most numerous objects: {most}")
+    summary = ", ".join(f"{count:,} {printable(resource)}" for resource, count in counts.most_common(5))
+    return Finding(name="live-alarm", severity=Severity.INFO, what=f"the most numerous objects: {summary}")

@@ -1,4 +1,4 @@
-"""Ids of runs and attempts, the laptop's name, and the run's folder."""
+"""The identifiers of runs, attempts and the laptop, and the directories in which the laptop stores runs."""
 
 from __future__ import annotations
 
@@ -15,29 +15,33 @@ from orchestrator.adapters.runs.journal import FileJournal
 
 
 def new_run(clock: SystemClock) -> str:
-    """A new run's id: the time of its plan and four hex digits. It can be a file name."""
+    """Return a new run id, which consists of the current time and four hex digits and is a valid file name."""
     return f"{clock.now_utc().replace('-', '').replace(':', '').lower()}-{secrets.token_hex(2)}"
 
 
 def new_attempt(number: int) -> str:
-    """A new attempt's name: its number, and a nonce that distinguishes two laptops with the same number."""
+    """Return a new attempt name: the number, and a nonce that distinguishes two laptops with the same number."""
     return f"{number}-{secrets.token_hex(3)}"
 
 
 def laptop() -> str:
-    """USER@HOST of this laptop, shown to others; without characters that need quoting in the claim's JSON."""
+    """Return USER@HOST, which identifies this laptop to other operators.
+
+    Characters that would need escaping in the claim's JSON are replaced.
+    """
     return re.sub(r"[^A-Za-z0-9@._-]", "_", f"{getpass.getuser()}@{socket.gethostname()}")
 
 
 def cluster_folder(cluster: str) -> Path:
-    """The folder of a cluster on this laptop: it has a folder for each of its runs."""
+    """Return a cluster's directory on the laptop, which has a subdirectory for each run."""
     return platformdirs.user_state_path("orchestrator") / cluster
 
 
 def run_folder(cluster: str, run: str) -> Path:
-    """The folder of a run on this laptop."""
+    """Return a run's directory on the laptop."""
     return cluster_folder(cluster) / run
 
 
 def open_journal(cluster: str, run: str, clock: SystemClock) -> FileJournal:
+    """Open the journal of a run on the laptop."""
     return FileJournal(run_folder(cluster, run), clock.now_utc)

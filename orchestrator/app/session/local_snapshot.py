@@ -1,4 +1,7 @@
-"""A snapshot that can be read on this laptop. Loads nothing that only a snapshot elsewhere needs."""
+"""A snapshot that is readable on the laptop.
+
+This module imports none of the libraries for remote snapshots, so that commands on a local file start fast.
+"""
 
 from __future__ import annotations
 
@@ -18,9 +21,14 @@ LAPTOP = "laptop"
 
 @dataclass(frozen=True, slots=True)
 class Located:
-    """A snapshot that can be read at ``path`` on this laptop for now. ``address`` is its own location, which means the
-    same on another laptop; ``origin`` is the master that has it already; ``facts`` is the text of the `.json` beside
-    it, empty if there is none."""
+    """A snapshot that is readable on the laptop, possibly as a temporary copy.
+
+    Attributes:
+        path: The file to read.
+        address: The snapshot's original location, in a form that also identifies it on another laptop.
+        origin: The snapshot's location on a master, if it came from one.
+        metadata: The content of the backup's `.json` file, or empty if there is none.
+    """
 
     path: Path
     address: str
@@ -29,14 +37,14 @@ class Located:
 
 
 def database_of(location: Local) -> Local:
-    """Return the database in a data directory of etcd; any other location stays as it is."""
-    databases = (Path(location.path, below) for below in ("member/snap/db", "snap/db"))
+    """Return the database file if the location is an etcd data directory, or else the location itself."""
+    databases = (Path(location.path, relative_path) for relative_path in ("member/snap/db", "snap/db"))
     return next((Local(str(path)) for path in databases if os.path.isfile(path)), location)  # noqa: PTH113 - never raises
 
 
 @contextmanager
 def under_its_name(snapshot: Located) -> Iterator[None]:
-    """Make errors name the file as the operator does, not the temporary copy that is read."""
+    """Make errors name the snapshot's original location instead of its temporary copy."""
     try:
         yield
     except OrchestratorError as error:
@@ -51,8 +59,10 @@ def under_its_name(snapshot: Located) -> Iterator[None]:
 
 
 def in_place(location: Location) -> Located | None:
-    """The snapshot, without its facts, if it can be read where it is. Raises UsageError for a file that is no
-    snapshot."""
+    """Return the snapshot, without its metadata, if it is a plain local file. Return None if it must be copied first.
+
+    Raises UsageError if the file is not a snapshot.
+    """
     if not isinstance(location, Local) or not is_plain(location.path):
         return None
     path = Path(location.path)
@@ -61,7 +71,7 @@ def in_place(location: Location) -> Located | None:
 
 @contextmanager
 def reading(path: Path, reporter: Reporter, passes: int = 1) -> Iterator[Callable[[int], None]]:
-    """Show progress through a file on this laptop. Yields the function that takes the bytes read in all passes."""
+    """Show the progress of reading a local file. Yield a callback that takes the bytes read so far in all passes."""
     total = passes * path.stat().st_size if path.exists() else 0
     yield lambda done: reporter.transfer_progress(LAPTOP, done, total)
     reporter.transfer_progress(LAPTOP, total, total)

@@ -1,4 +1,4 @@
-"""The fields that all plans share: time, cluster, facts, scripts."""
+"""Assemble a plan from its phases and the fields that all plans share: time, inventory, host facts and scripts."""
 
 from __future__ import annotations
 
@@ -42,12 +42,12 @@ def plan_with_header(
     cluster: Cluster,
     kind: PlanKind,
     run: str,
-    views: Mapping[str, HostFacts],
+    facts_by_host: Mapping[str, HostFacts],
     phases: tuple[Phase, ...],
     estimate: Estimate,
     **details: Unpack[Details],
 ) -> Plan:
-    """A plan of these phases for the cluster, with every script that the phases use."""
+    """Build a plan from its phases, and include every script that they use."""
     return Plan(
         kind=kind,
         run=run,
@@ -55,7 +55,7 @@ def plan_with_header(
         tool_version=__version__,
         tool_build=build_id(),
         inventory=cluster.inventory,
-        facts=facts_of(cluster.inventory, views),
+        facts=facts_of(cluster.inventory, facts_by_host),
         host_keys={name: cluster.host_key(name) for name in cluster.remotes},
         estimate=estimate,
         files=used_by(phases, cluster.scripts),
@@ -65,5 +65,5 @@ def plan_with_header(
 
 
 def brief(total_s: int, kept_bytes: int = 0) -> Estimate:
-    """The estimate of a plan that sends no snapshot and causes no outage."""
+    """Return the estimate for a plan that uploads no snapshot and causes no outage."""
     return Estimate(upload_bytes=0, kept_bytes=kept_bytes, outage_s=0, total_s=total_s)

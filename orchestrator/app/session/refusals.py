@@ -1,4 +1,4 @@
-"""Refusals that every command makes before it changes anything."""
+"""The preconditions that commands check before they change anything."""
 
 from __future__ import annotations
 
@@ -11,34 +11,35 @@ from orchestrator.engine.observe import Seen
 from orchestrator.errors import LockedError, RefusedError, suggest_command
 
 
-def refuse_claimed(seen: Seen, taken_over: str = "") -> None:
-    """Raises LockedError if a run holds a host, except the run ``taken_over``: only one run at a time is allowed."""
-    for name, view in seen.views.items():
-        if (claim := view.markers.claim) and claim.run != taken_over:
+def refuse_claimed(observation: Seen, taken_over: str = "") -> None:
+    """Raise LockedError if a run other than ``taken_over`` holds a host. Only one run is allowed at a time."""
+    for name, facts in observation.views.items():
+        if (claim := facts.markers.claim) and claim.run != taken_over:
             raise LockedError(
                 f"{name} is held by run {claim.run} of {claim.laptop} since {claim.taken_at_utc}",
                 suggest_command("status", claim.run),
             )
 
 
-def refuse_ambiguous(seen: Seen) -> None:
-    """Raise RefusedError if it is unclear on any host which etcd is the cluster's."""
-    faults = (fault for view in seen.views.values() for fault in view.faults)
+def refuse_ambiguous(observation: Seen) -> None:
+    """Raise RefusedError if it is unclear on any host which etcd belongs to the cluster."""
+    faults = (fault for facts in observation.views.values() for fault in facts.faults)
     refuse_blocked(fault for fault in faults if fault.name in ("etcd-ambiguous", "static-pod-path"))
 
 
 def refuse_blocked(findings: Iterable[Finding], options: Sequence[str] = (), plan_options: Sequence[str] = ()) -> None:
-    """Raises RefusedError if a check blocks.
+    """Raise RefusedError if a check blocks.
 
-    ``options`` name the checked snapshot and hosts, for the next command; ``plan_options`` are those that only `plan`
-    takes.
+    The options are used in the suggested command. ``options`` select the snapshot and the hosts that were checked, and
+    ``plan_options`` are the additional ones that only `plan` accepts.
     """
-    if stopping := blockers(tuple(findings)):
-        first = stopping[0]
-        where = f"{first.host or join_names(first.hosts)}: " if first.host or first.hosts else ""
-        more = f" (and {len(stopping) - 1} more)" if len(stopping) > 1 else ""
+    if blocking := blockers(tuple(findings)):
+        first = blocking[0]
+        host_prefix = f"{first.host or join_names(first.hosts)}: " if first.host or first.hosts else ""
+        more = f" (and {len(blocking) - 1} more)" if len(blocking) > 1 else ""
         remedy = f"; {first.remedy}" if first.remedy else ""
-        following = suggest_command("check", *options)
-        if options and [it.name for it in stopping] == ["quorum-healthy"]:  # the operator may mean it
-            following = suggest_command("plan", *options, *plan_options, "--override", "quorum-healthy")
-        raise RefusedError(f"{first.name}: {where}{first.what}{remedy}{more}", following)
+        next_step = suggest_command("check", *options)
+        # The operator may really intend to restore a healthy cluster, so suggest the override.
+        if options and [finding.name for finding in blocking] == ["quorum-healthy"]:
+            next_step = suggest_command("plan", *options, *plan_options, "--override", "quorum-healthy")
+        raise RefusedError(f"{first.name}: {host_prefix}{first.what}{remedy}{more}", next_step)

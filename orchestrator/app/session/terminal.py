@@ -1,4 +1,4 @@
-"""Questions on the terminal, and the signals that end a run."""
+"""Prompt the operator on the terminal, and handle the signals that interrupt a run."""
 
 from __future__ import annotations
 
@@ -14,12 +14,16 @@ from orchestrator.engine.stop import Stop, record_signal
 
 
 class stop_on_signals:  # noqa: N801 - used as a statement
-    """First SIGINT or SIGTERM: start no new steps. A second one, or SIGHUP: exit now; running steps finish on hosts."""
+    """A context manager that turns signals into requests to stop.
+
+    During a run, the first SIGINT or SIGTERM prevents new steps from starting. A second signal, or SIGHUP, exits at
+    once, and the running steps finish on their hosts.
+    """
 
     def __init__(self, stop: Stop) -> None:
         self._stop = stop
         self._task = asyncio.current_task()
-        self._before = {number: signal.getsignal(number) for number in (signal.SIGTERM, signal.SIGHUP)}
+        self._previous_handlers = {number: signal.getsignal(number) for number in (signal.SIGTERM, signal.SIGHUP)}
 
     def __enter__(self) -> None:
         loop = asyncio.get_running_loop()
@@ -30,14 +34,14 @@ class stop_on_signals:  # noqa: N801 - used as a statement
         loop = asyncio.get_running_loop()
         for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
             loop.remove_signal_handler(number)
-        for number, handler in self._before.items():  # the command may go on without hosts
+        for number, handler in self._previous_handlers.items():  # the command may continue after disconnecting
             signal.signal(number, handler)
 
     def _handle(self, number: int) -> None:
         record_signal(number, during_a_run=self._stop.gracefully)
-        again = bool(self._stop.signal_number)
+        is_repeated = bool(self._stop.signal_number)
         self._stop.signal_number = number
-        if again or number == signal.SIGHUP or not self._stop.gracefully:
+        if is_repeated or number == signal.SIGHUP or not self._stop.gracefully:
             if self._task:
                 self._task.cancel()
             return
@@ -48,35 +52,38 @@ class stop_on_signals:  # noqa: N801 - used as a statement
 
 
 async def ask(question: str) -> str:
-    """Read one typed line, without the blanks around it. Connections stay alive meanwhile, and a signal ends it."""
+    """Ask a question and return the typed line without surrounding whitespace.
+
+    The wait does not block the event loop, so connections stay alive and a signal can interrupt it.
+    """
     print(f"\n{question}", end="", file=sys.stderr, flush=True)
-    return (await _typed_line()).strip()
+    return (await _read_line()).strip()
 
 
 async def ask_secret(question: str) -> str | None:
-    """Read one line that the terminal does not show; None after Ctrl-D. Unlike `getpass`, a signal ends it."""
-    before = termios.tcgetattr(sys.stdin)
-    hidden = before.copy()
-    hidden[tty.LFLAG] = before[tty.LFLAG] & ~termios.ECHO | termios.ECHONL
-    termios.tcsetattr(sys.stdin, termios.TCSAFLUSH, hidden)  # drops what was typed ahead: it answers no question
+    """Read one line without echoing it, or return None after Ctrl-D. Unlike `getpass`, a signal can interrupt this."""
+    original = termios.tcgetattr(sys.stdin)
+    hidden = original.copy()
+    hidden[tty.LFLAG] = original[tty.LFLAG] & ~termios.ECHO | termios.ECHONL
+    termios.tcsetattr(sys.stdin, termios.TCSAFLUSH, hidden)  # discards input that was typed before the prompt
     try:
         _show_on_terminal(question)
-        line = await _typed_line()
+        line = await _read_line()
     finally:
         with suppress(termios.error):  # the terminal is gone
-            termios.tcsetattr(sys.stdin, termios.TCSAFLUSH, before)
+            termios.tcsetattr(sys.stdin, termios.TCSAFLUSH, original)
     return line.removesuffix("\n") if line else None
 
 
 def _show_on_terminal(text: str) -> None:
-    """Standard error may go to a file."""
+    """Write directly to the terminal if possible, because standard error may be redirected to a file."""
     try:
         Path("/dev/tty").write_text(text, encoding="utf-8")
     except OSError:
         print(text, end="", file=sys.stderr, flush=True)
 
 
-async def _typed_line() -> str:
+async def _read_line() -> str:
     loop = asyncio.get_running_loop()
     typed: asyncio.Future[str] = loop.create_future()
 

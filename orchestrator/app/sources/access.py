@@ -1,7 +1,7 @@
-"""Make the snapshot that the operator names readable on this laptop while a command runs.
+"""Make the snapshot that the operator names readable on the laptop while a command runs.
 
-``opening`` is the cluster's connection context, not yet entered. Imports that only a remote snapshot needs are inside
-the functions, so that commands on a local file start fast.
+The ``cluster_context`` parameters take a context manager that connects to the cluster when it is entered. Imports that
+only a remote snapshot needs are inside the functions, so that commands on a local file start fast.
 """
 
 from __future__ import annotations
@@ -32,26 +32,29 @@ ReporterFactory = Callable[[], AbstractContextManager[Reporter]]
 
 @asynccontextmanager
 async def with_snapshot(
-    snapshot: str, opening: AbstractAsyncContextManager[Cluster]
+    snapshot: str, cluster_context: AbstractAsyncContextManager[Cluster]
 ) -> AsyncIterator[tuple[Cluster, Located]]:
     """Connect to the cluster, and yield it with the snapshot. A missing local file is refused before any login."""
     from orchestrator.app.sources.catalog import choose
     from orchestrator.app.sources.locations import located
 
-    wanted = parse_snapshot(snapshot)
-    location = wanted.place if isinstance(wanted, Folder) else wanted
+    requested = parse_snapshot(snapshot)
+    location = requested.place if isinstance(requested, Folder) else requested
     if isinstance(location, Local) and (database := database_of(location)) != location:
-        wanted = database
-    if isinstance(wanted, Local):
-        refuse_missing(Path(wanted.path))
-    async with opening as cluster, located(await choose(wanted, cluster), cluster.reporter, cluster) as source:
+        requested = database
+    if isinstance(requested, Local):
+        refuse_missing(Path(requested.path))
+    async with (
+        cluster_context as cluster,
+        located(await choose(requested, cluster), cluster.reporter, cluster) as source,
+    ):
         with under_its_name(source):
             yield cluster, source
 
 
 @contextmanager
 def standalone_snapshot(
-    snapshot: str, opening: AbstractAsyncContextManager[Cluster], new_reporter: ReporterFactory
+    snapshot: str, cluster_context: AbstractAsyncContextManager[Cluster], new_reporter: ReporterFactory
 ) -> Iterator[tuple[Located, Reporter]]:
     """Yield a snapshot and a reporter, connecting to the cluster only to copy a file from a host.
 
@@ -63,7 +66,7 @@ def standalone_snapshot(
         refuse_missing(Path(location.path))
     local = in_place(location)
     with (
-        nullcontext(local) if local else _temporary_copy(location, opening, new_reporter) as source,
+        nullcontext(local) if local else _temporary_copy(location, cluster_context, new_reporter) as source,
         new_reporter() as reporter,
         under_its_name(source),
     ):
@@ -74,7 +77,7 @@ def standalone_snapshot(
 
 @contextmanager
 def _temporary_copy(
-    location: Location, opening: AbstractAsyncContextManager[Cluster], new_reporter: ReporterFactory
+    location: Location, cluster_context: AbstractAsyncContextManager[Cluster], new_reporter: ReporterFactory
 ) -> Iterator[Located]:
     import asyncio
 
@@ -83,7 +86,7 @@ def _temporary_copy(
     async def copy(spool: Spool) -> Located:
         try:
             if isinstance(location, OnHost):
-                async with opening as cluster:
+                async with cluster_context as cluster:
                     return await fetch(location, spool, cluster.reporter, cluster)
             with new_reporter() as reporter:
                 return await fetch(location, spool, reporter)

@@ -1,4 +1,4 @@
-"""Reads an archive of the masters' files: into this laptop's memory, never to its disk."""
+"""Read an archive of `backup --with-secrets` into the laptop's memory, without ever writing it to disk."""
 
 from __future__ import annotations
 
@@ -21,7 +21,13 @@ from orchestrator.formats import NewerFormatError
 
 @dataclass(frozen=True, slots=True)
 class Archive:
-    """An archive: its address, which means the same in every folder, and the files by host."""
+    """A decrypted archive of the masters' files.
+
+    Attributes:
+        address: The archive's location, which does not depend on the working directory.
+        about: The archive's description of itself and its cluster.
+        files: The archived files, by host.
+    """
 
     address: str
     about: About
@@ -29,25 +35,25 @@ class Archive:
 
 
 async def open_archive(address: str, cluster: Cluster) -> Archive:
-    """Read an archive, wherever it is, and decrypt it. Raises OrchestratorError."""
+    """Read and decrypt a local or remote archive. Raises OrchestratorError."""
     location = parse_location(address)
     cluster.reporter.note(f"reading {location}")
-    content, most_bytes = bytearray(), BYTES_MAX * len(cluster.inventory.hosts)
+    content, max_bytes = bytearray(), BYTES_MAX * len(cluster.inventory.hosts)
     async with open_location(location, cluster) as stored:
         async for chunk in stored.chunks():
             content += chunk
-            if len(content) > most_bytes:
+            if len(content) > max_bytes:
                 raise UsageError(f"{location} is too large for an archive of `backup --with-secrets`")
     try:
-        about, files = read_archive(_clear(bytes(content), str(location)))
+        about, files = read_archive(_decrypt_if_needed(bytes(content), str(location)))
     except NewerFormatError as error:
         raise UsageError(f"the archive {location} is {error}") from error
     except (ValueError, OSError) as error:
         raise UsageError(f"{location} is not an archive of `backup --with-secrets`: {error}") from error
-    return Archive(_absolute(location), about, files)
+    return Archive(_absolute_address(location), about, files)
 
 
-def _clear(content: bytes, name: str) -> bytes:
+def _decrypt_if_needed(content: bytes, name: str) -> bytes:
     if not content.startswith(age.MARKS):
         return content
     identity = os.environ.get(IDENTITY)
@@ -56,12 +62,12 @@ def _clear(content: bytes, name: str) -> bytes:
     return age.decrypt_bytes(content, Path(identity), name)
 
 
-def _absolute(location: Location) -> str:
+def _absolute_address(location: Location) -> str:
     return str(Path(location.path).absolute()) if isinstance(location, Local) else str(location)
 
 
 async def sources_of(address: str, cluster: Cluster) -> dict[str, BytesSource]:
-    """What each master gets from an archive, by its sha256. Raises OrchestratorError."""
+    """Return the bundle of files to upload to each master, keyed by the bundle's sha256. Raises OrchestratorError."""
     archive = await open_archive(address, cluster)
     contents = [write_files(files) for files in archive.files.values()]
     return {hashlib.sha256(content).hexdigest(): BytesSource(content) for content in contents}

@@ -1,4 +1,4 @@
-"""Verifies a snapshot, as it is stored, against the `.sha256` file beside it."""
+"""Verify a snapshot file, before any decryption or decompression, against the `.sha256` file next to it."""
 
 from __future__ import annotations
 
@@ -17,25 +17,31 @@ from orchestrator.ports import Reporter
 
 
 def verify_checksum(address: str, content: bytes | None, sha256: Callable[[], str], reporter: Reporter) -> None:
-    """Raise RefusedError if the checksum file with this ``content`` records another sum. Warn if it records none."""
+    """Raise RefusedError if a snapshot's sha256 differs from the one in its checksum file.
+
+    ``content`` is the content of the checksum file, or None if there is no such file. If the file has no checksum for
+    the snapshot, only a warning is printed.
+    """
     if content is None:
         return
-    beside = f"{address}{CHECKSUM_ENDING}"
+    checksum_file = f"{address}{CHECKSUM_ENDING}"
     recorded = recorded_sums(decode_text(content), posixpath.basename(address))
     if not recorded:
         with reporter.suspended():  # also with --quiet: the operator relies on this check
-            print(f"warning: not checked: cannot read this file's sha256 in {printable(beside)}", file=sys.stderr)
+            warning = f"not checked: cannot read the snapshot's sha256 in {printable(checksum_file)}"
+            print(f"warning: {warning}", file=sys.stderr)
         return
     if (actual := sha256()) not in recorded:
         raise RefusedError(
-            f"{address} does not match its checksum file: its sha256 is {actual}, but {beside} has {min(recorded)}; "
+            f"{address} does not match its checksum file: its sha256 is {actual}, "
+            f"but {checksum_file} has {min(recorded)}; "
             "copy the snapshot again, or remove the checksum file if it is out of date"
         )
-    reporter.note(f"the sha256 matches {beside}")
+    reporter.note(f"the sha256 matches {checksum_file}")
 
 
 def verify_local_checksum(path: Path, reporter: Reporter) -> None:
-    """Verify a file on this laptop, if it has a checksum file. Raises RefusedError or UsageError."""
+    """Verify a file on the laptop, if it has a checksum file. Raises RefusedError or UsageError."""
 
     def sha256() -> str:
         try:
@@ -44,10 +50,10 @@ def verify_local_checksum(path: Path, reporter: Reporter) -> None:
         except OSError as error:
             raise UsageError(f"cannot read the snapshot {path}: {error.strerror}") from error
 
-    verify_checksum(str(path), _read(Path(f"{path}{CHECKSUM_ENDING}")), sha256, reporter)
+    verify_checksum(str(path), _read_checksum_file(Path(f"{path}{CHECKSUM_ENDING}")), sha256, reporter)
 
 
-def _read(path: Path) -> bytes | None:
+def _read_checksum_file(path: Path) -> bytes | None:
     if not os.path.isfile(path):  # noqa: PTH113 - never raises
         return None
     try:

@@ -1,4 +1,7 @@
-"""Picks the adapter for a snapshot's location, and copies the file to this laptop to be read."""
+"""Choose the adapter for a snapshot's location, and copy the snapshot to the laptop for reading.
+
+Copies are kept in a spool: a directory for temporary files that only the operator can read.
+"""
 
 from __future__ import annotations
 
@@ -32,14 +35,15 @@ if TYPE_CHECKING:
 
 @contextlib.asynccontextmanager
 async def open_store(destination: Destination, *, private: bool = False) -> AsyncIterator[tuple[BackupStore, Spool]]:
-    """The store for backups, and the folder on this laptop in which they arrive first. Raises OrchestratorError.
+    """Open a backup store, and yield it with the local spool into which new snapshots are downloaded.
 
-    ``private``: not in the store itself, for what must not lie there before it is encrypted.
+    With ``private``, the spool is never inside the store. Use this for data that must not reach the store before it is
+    encrypted. Raises OrchestratorError.
     """
     if isinstance(destination, Local):
-        folder = BackupFolder(Path(destination.path))
-        with private_spool() if private else contextlib.nullcontext(folder.spool) as spool:
-            yield folder, spool
+        directory = BackupFolder(Path(destination.path))
+        with private_spool() if private else contextlib.nullcontext(directory.spool) as spool:
+            yield directory, spool
     else:
         async with open_away(destination) as files:
             with private_spool() as spool:
@@ -48,7 +52,7 @@ async def open_store(destination: Destination, *, private: bool = False) -> Asyn
 
 @contextlib.asynccontextmanager
 async def open_location(location: Location, cluster: Cluster | None = None) -> AsyncIterator[StoredSnapshot]:
-    """The snapshot there. Raises OrchestratorError."""
+    """Open the snapshot at a local or remote location. Raises OrchestratorError."""
     if isinstance(location, Local):
         yield LocalSnapshot(Path(location.path))
     else:
@@ -69,9 +73,9 @@ async def _open_remote(
 
 @contextlib.asynccontextmanager
 async def open_away(location: Sftp | Objects) -> AsyncIterator[SftpFiles | ObjectFiles]:
-    """The files of an SFTP server or of an object store, there. Raises OrchestratorError."""
+    """Open a location on an SFTP server or in object storage. Raises OrchestratorError."""
     if isinstance(location, Objects):
-        yield _objects(location)
+        yield _open_object_storage(location)
     else:
         from orchestrator.adapters.stores.sftp import open_sftp
 
@@ -81,7 +85,7 @@ async def open_away(location: Sftp | Objects) -> AsyncIterator[SftpFiles | Objec
 
 @contextlib.asynccontextmanager
 async def located(location: Location, reporter: Reporter, cluster: Cluster | None = None) -> AsyncIterator[Located]:
-    """The snapshot of that location; one that is stored elsewhere is copied once, into a private file.
+    """Yield a snapshot that is readable on the laptop. A remote one is copied to a private temporary file.
 
     Raises OrchestratorError.
     """
@@ -90,9 +94,9 @@ async def located(location: Location, reporter: Reporter, cluster: Cluster | Non
 
 
 async def fetch(location: Location, spool: Spool | None, reporter: Reporter, cluster: Cluster | None = None) -> Located:
-    """Copy a file that is stored elsewhere into the spool, and unpack it there; without a spool, read it where it is.
+    """Make a snapshot readable on the laptop, downloading, decrypting and decompressing it into the spool as needed.
 
-    Raises OrchestratorError.
+    ``spool`` may be None for a plain local file, which is read in place. Raises OrchestratorError.
     """
     if isinstance(location, Local):
         return await _fetch_local(location, spool, reporter)
@@ -100,30 +104,30 @@ async def fetch(location: Location, spool: Spool | None, reporter: Reporter, clu
     reporter.note(f"reading {location}: copied to this laptop once, and deleted afterwards")
     async with _open_remote(location, cluster) as stored:
         name, size_bytes = posixpath.basename(str(location)), await stored.size_bytes()
-        if why := spool.why_no_room(size_bytes):
-            raise UsageError(f"cannot copy {location}: {why}; set TMPDIR to a folder on a larger disk")
-        moved = partial(_moved, reporter, size_bytes)
+        if reason := spool.why_no_room(size_bytes):
+            raise UsageError(f"cannot copy {location}: {reason}; set TMPDIR to a directory on a larger disk")
+        on_progress = partial(_report_progress, reporter, size_bytes)
         checksums = await stored.checksums()
-        sha256 = await spool.receive(name, stored.chunks(), moved, size_bytes)
-        facts = await stored.read_metadata()
+        sha256 = await spool.receive(name, stored.chunks(), on_progress, size_bytes)
+        metadata = await stored.read_metadata()
     verify_checksum(str(location), checksums, lambda: sha256, reporter)
     if is_plain(str(spool.part(name))):
         origin = location if isinstance(location, OnHost) else None
-        return Located(spool.part(name), str(location), origin, facts)
-    path = _unpacked(spool.part(name), spool, str(location), reporter)
+        return Located(spool.part(name), str(location), origin, metadata)
+    path = _decrypt_and_decompress(spool.part(name), spool, str(location), reporter)
     spool.discard(name)
-    return Located(path, str(location), facts=facts)
+    return Located(path, str(location), facts=metadata)
 
 
-def _moved(reporter: Reporter, size_bytes: int, done_bytes: int) -> None:
+def _report_progress(reporter: Reporter, size_bytes: int, done_bytes: int) -> None:
     reporter.transfer_progress(LAPTOP, done_bytes, size_bytes)
 
 
 async def _fetch_local(location: Local, spool: Spool | None, reporter: Reporter) -> Located:
     if location.path != STDIN and os.path.isfile(location.path):  # noqa: PTH113, ASYNC240 - a pipe can be read once
         verify_local_checksum(Path(location.path), reporter)
-    if found := in_place(location):
-        return replace(found, facts=await LocalSnapshot(found.path).read_metadata())
+    if snapshot := in_place(location):
+        return replace(snapshot, facts=await LocalSnapshot(snapshot.path).read_metadata())
     assert spool is not None
     source = Path("/dev/stdin" if location.path == STDIN else location.path)
     if not os.path.isfile(source):  # noqa: PTH113, ASYNC240 - a pipe can be read once
@@ -131,12 +135,14 @@ async def _fetch_local(location: Local, spool: Spool | None, reporter: Reporter)
         await spool.receive("pipe", LocalSnapshot(source).chunks(), lambda _: None)
         source = spool.part("pipe")
         if is_plain(str(source)):
-            return Located(source, _absolute(location))
-    facts = await LocalSnapshot(Path(location.path)).read_metadata()
-    return Located(_unpacked(source, spool, location.path, reporter), _absolute(location), facts=facts)
+            return Located(source, _absolute_address(location))
+    metadata = await LocalSnapshot(Path(location.path)).read_metadata()
+    return Located(
+        _decrypt_and_decompress(source, spool, location.path, reporter), _absolute_address(location), facts=metadata
+    )
 
 
-def _unpacked(source: Path, spool: Spool, name: str, reporter: Reporter) -> Path:
+def _decrypt_and_decompress(source: Path, spool: Spool, name: str, reporter: Reporter) -> Path:
     part = spool.part("unpacked")
     if is_encrypted(source):
         identity = os.environ.get(IDENTITY)
@@ -148,25 +154,25 @@ def _unpacked(source: Path, spool: Spool, name: str, reporter: Reporter) -> Path
         if is_plain(str(decrypted)):
             return decrypted
         source = decrypted
-    reporter.note(f"unpacking {name}")
+    reporter.note(f"decompressing {name}")
     unpack(source, part, name)
     spool.discard("decrypted")
     return part
 
 
-def _absolute(location: Location) -> str:
+def _absolute_address(location: Location) -> str:
     return str(Path(str(location)).absolute())
 
 
 def master_of(location: OnHost, cluster: Cluster | None) -> Remote:
-    """The master that has the file. Raises OrchestratorError."""
+    """Return the connection to the master that has the file. Raises OrchestratorError."""
     if cluster is None:
-        raise UsageError(f"{location} is on a host: name the inventory with -i; a file here is written ./NAME")
+        raise UsageError(f"{location} is on a host: name the inventory with -i; for a local file, write ./NAME")
     names = [host.name for host in cluster.inventory.masters]
     if location.host not in names:
         raise UsageError(
             f"{location.host} is not a master of the inventory (expected one of {', '.join(names)}); "
-            "a file here is written ./NAME"
+            "for a local file, write ./NAME"
         )
     remote = cluster.remotes.get(location.host)
     if remote is None:
@@ -176,18 +182,25 @@ def master_of(location: OnHost, cluster: Cluster | None) -> Remote:
 
 
 def private_spool_for(location: Location) -> contextlib.AbstractContextManager[Spool | None]:
-    """None for a snapshot that can be read where it is. Raises UsageError for a file that is no snapshot."""
+    """Return a context that yields a private spool, or None if the snapshot can be read in place.
+
+    Raises UsageError if the file is not a snapshot.
+    """
     return contextlib.nullcontext() if in_place(location) else private_spool()
 
 
 def private_spool() -> contextlib.AbstractContextManager[Spool]:
-    """On a disk, unlike /tmp on many a machine; elsewhere where TMPDIR says so."""
-    temporary = os.environ.get("TMPDIR")
-    below = Path(temporary) / "orchestrator" if temporary else platformdirs.user_cache_path("orchestrator")
-    return passing_spool(below)
+    """Return a context that yields a private temporary spool.
+
+    The spool is under TMPDIR if that is set. Otherwise it is in the user's cache directory, because /tmp is often held
+    in memory.
+    """
+    tmpdir = os.environ.get("TMPDIR")
+    parent = Path(tmpdir) / "orchestrator" if tmpdir else platformdirs.user_cache_path("orchestrator")
+    return passing_spool(parent)
 
 
-def _objects(location: Objects) -> ObjectFiles:
+def _open_object_storage(location: Objects) -> ObjectFiles:
     try:
         from orchestrator.adapters.stores.objects import ObjectFiles
     except ModuleNotFoundError as error:

@@ -12,18 +12,21 @@ from orchestrator.formats import FormatError
 
 
 async def look_at_schedules(cluster: Cluster) -> tuple[dict[str, MasterSchedule], dict[str, str]]:
-    """Every master's schedule and backups, and the masters that do not answer, with the reason."""
+    """Query every master for its schedule and backups.
+
+    Return the schedules by master, and the reason for each master whose schedule could not be read.
+    """
     masters = [host for host in cluster.inventory.masters if host.name in cluster.opened.hosts]
     files = {host.name: tuple(paths_of(host, cluster.inventory.cluster).values()) for host in masters}
     scripts = {name: look("observe/timer.sh", {"files": paths}) for name, paths in files.items()}
-    answers = await asyncio.gather(*(cluster.query(host, script) for host, script in scripts.items()))
-    found, silent = dict[str, MasterSchedule](), dict[str, str]()
-    for host, answer in zip(masters, answers, strict=True):
-        if answer.failure or answer.exit_code != 0:
-            silent[host.name] = answer.detail or str(answer.failure or f"exit {answer.exit_code}")
+    outputs = await asyncio.gather(*(cluster.query(host, script) for host, script in scripts.items()))
+    schedules, failures = dict[str, MasterSchedule](), dict[str, str]()
+    for host, output in zip(masters, outputs, strict=True):
+        if output.failure or output.exit_code != 0:
+            failures[host.name] = output.detail or str(output.failure or f"exit {output.exit_code}")
             continue
         try:
-            found[host.name] = read_schedule(host.name, answer.text)
+            schedules[host.name] = read_schedule(host.name, output.text)
         except FormatError as error:
-            silent[host.name] = f"its schedule is {error}"
-    return found, silent
+            failures[host.name] = f"its schedule is {error}"
+    return schedules, failures
