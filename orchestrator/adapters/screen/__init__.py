@@ -1,0 +1,1 @@
+"""Console output: the progress of a run, and the tables of plans, findings and results."""

@@ -1,4 +1,4 @@
-"""What every host is doing now, according to the coordinator: the state that both reporters draw from."""
+"""Tracks what each host is doing, as the coordinator reports it. The live and the plain reporter display this state."""
 
 from __future__ import annotations
 
@@ -9,14 +9,20 @@ from orchestrator.core.text import format_duration, format_size, printable
 from orchestrator.ports import Clock
 
 ACTING, WAITING, ALREADY, FAILED = "acting", "waiting", "already", "failed"
-"""The coordinator's words for a step; the fourth end is `done`."""
+"""The states that the coordinator reports for a step. A step that succeeds has a fifth state, `done`."""
 COPIED = "copied"
-"""The state of a host, or of the laptop, whose transfer was part of no step."""
+"""The state of a host, or of the laptop, that has finished a transfer that was not part of a step."""
 
 
 @dataclass(slots=True)
 class Move:
-    """Bytes in transfer. If a push resumes, the rate counts only the bytes that moved since."""
+    """The progress of one file transfer.
+
+    Attributes:
+        first_bytes: The bytes already done at the first report. They do not count toward the rate, because a resumed
+            transfer does not start at zero.
+        first_at_s: The time of the first report, on the monotonic clock.
+    """
 
     first_bytes: int
     first_at_s: float
@@ -25,21 +31,28 @@ class Move:
 
     @property
     def percent(self) -> int:
+        """The percentage of the file that has been transferred."""
         return 100 * self.done_bytes // self.total_bytes if self.total_bytes else 100
 
     def words(self, now_s: float) -> str:
-        """Format the progress: `45% of 412.0 MiB, 98.1 MiB/s, 2s left`; rate and time only if they are known."""
-        words = f"{self.percent}% of {format_size(self.total_bytes)}"
+        """Return a text such as `45% of 412.0 MiB, 98.1 MiB/s, 2s left`. Rate and time are omitted until known."""
+        text = f"{self.percent}% of {format_size(self.total_bytes)}"
         moved_bytes, seconds = self.done_bytes - self.first_bytes, now_s - self.first_at_s
         if moved_bytes <= 0 or seconds <= 0:
-            return words
+            return text
         rate = moved_bytes / seconds
-        return f"{words}, {format_size(rate)}/s, {format_duration((self.total_bytes - self.done_bytes) / rate)} left"
+        return f"{text}, {format_size(rate)}/s, {format_duration((self.total_bytes - self.done_bytes) / rate)} left"
 
 
 @dataclass(slots=True)
 class Line:
-    """One host: its newest step, the state of that step, and since when."""
+    """One host's line in the progress display: its latest step and the state of that step.
+
+    Attributes:
+        since_s: When the step started, on the monotonic clock.
+        took_s: How long the step took, or None if it has not finished.
+        transfer: The progress of the host's current file transfer, if any.
+    """
 
     host: str
     since_s: float
@@ -51,20 +64,29 @@ class Line:
 
     @property
     def under_way(self) -> bool:
+        """Whether the step is running or waiting."""
         return self.state in (ACTING, WAITING)
 
     def elapsed_s(self, now_s: float) -> float:
-        """Return the seconds since the step began; if it has ended, how long it took."""
+        """Return the seconds since the step started, or the step's duration if it has finished."""
         return now_s - self.since_s if self.took_s is None else self.took_s
 
 
 @dataclass(slots=True)
 class Board:
-    """The phase, its hosts' lines, and what its barrier waits for. ``phases`` are all phases of the plan."""
+    """The progress of the current phase.
+
+    Attributes:
+        phases: The names of all phases of the plan, in order.
+        phase_name: The name of the current phase. It is empty before the first phase.
+        since_s: When the current phase started, on the monotonic clock.
+        lines: The line of each host.
+        barrier_reasons: For each host that has not passed the phase's barrier (its final check), the reason.
+    """
 
     clock: Clock
     phases: Sequence[str]
-    name: str = ""
+    phase_name: str = ""
     title: str = ""
     since_s: float = 0.0
     lines: dict[str, Line] = field(default_factory=dict)
@@ -73,29 +95,33 @@ class Board:
     @property
     def heading(self) -> str:
         """The heading, such as `phase 5/12 stop`."""
-        if self.name not in self.phases:
-            return f"phase {self.name}"
-        return f"phase {list(self.phases).index(self.name) + 1}/{len(self.phases)} {self.name}"
+        if self.phase_name not in self.phases:
+            return f"phase {self.phase_name}"
+        return f"phase {list(self.phases).index(self.phase_name) + 1}/{len(self.phases)} {self.phase_name}"
 
     @property
     def elapsed_s(self) -> float:
+        """The seconds since the current phase started."""
         return self.clock.monotonic() - self.since_s
 
     @property
     def doing(self) -> str:
-        """The phase in words; after its last step, that only its barrier is still shut."""
+        """The phase's title, or, after its last step, a note that only the barrier remains to be checked."""
         lines = tuple(self.lines.values())
-        over = lines and all(line.took_s is not None for line in lines)
-        return "all steps have ended; checking every host" if over else self.title
+        all_finished = lines and all(line.took_s is not None for line in lines)
+        return "all steps have ended; checking every host" if all_finished else self.title
 
     def begin(self, name: str, title: str, hosts: Sequence[str]) -> None:
+        """Start a new phase, with an empty line for each host."""
         now_s = self.clock.monotonic()
-        self.name, self.title, self.since_s, self.barrier = name, printable(title), now_s, {}
+        self.phase_name, self.title, self.since_s, self.barrier = name, printable(title), now_s, {}
         self.lines = {host: Line(host, now_s) for host in hosts}
 
-    def step(self, host: str, step: str, state: str, detail: str) -> Line:
-        """Update the host's line and return it. A step keeps its start time while it waits, and its last detail
-        when it ends."""
+    def record_step(self, host: str, step: str, state: str, detail: str) -> Line:
+        """Record the state of a step on the host's line, and return the line.
+
+        A step keeps its start time across changes of its state.
+        """
         name, now_s = step.partition("/")[0], self.clock.monotonic()
         line = self.lines.get(host)
         if line is None or line.step != name:
@@ -106,7 +132,10 @@ class Board:
         return line
 
     def moved(self, host: str, done_bytes: int, total_bytes: int) -> Move:
-        """Update the host's line and return its transfer. One that is part of no step ends with its last byte."""
+        """Record the progress of a transfer on the host's line, and return that progress.
+
+        A transfer that is not part of a step finishes with its last byte.
+        """
         now_s = self.clock.monotonic()
         line = self.lines.get(host)
         if line is None or line.state == COPIED:
@@ -114,10 +143,11 @@ class Board:
         if line.move is None or line.move.total_bytes != total_bytes:
             line.move = Move(done_bytes, now_s, done_bytes, total_bytes)
         line.move.done_bytes = done_bytes
-        move = line.move
+        transfer = line.move
         if line.state == ACTING and not line.step and done_bytes >= total_bytes:
             line.state, line.took_s, line.move = COPIED, now_s - line.since_s, None
-        return move
+        return transfer
 
     def waiting(self, reasons: dict[str, str]) -> None:
+        """Record why the phase's barrier is still waiting for each host."""
         self.barrier = {host: printable(reason) for host, reason in reasons.items()}

@@ -1,4 +1,4 @@
-"""Draws what the checks found, and the failure of a command, on a console."""
+"""Prints the findings of checks, and the error with which a command failed."""
 
 from __future__ import annotations
 
@@ -20,12 +20,12 @@ from orchestrator.core.text import printable, strip_controls
 from orchestrator.errors import OrchestratorError
 
 LEAST_FINDING = 70
-"""The narrowest terminal, without the names in a row, that has room for the text of a finding beside them."""
+"""A finding's text is printed beside the host and check names only if this many columns remain for it."""
 _SEVERITY_STYLES = {Severity.BLOCK: "bold red", Severity.WARN: "yellow", Severity.INFO: "cyan"}
 
 
 def print_findings(console: Console, findings: Sequence[Finding], hosts: Sequence[str] = ()) -> None:
-    """Print what `check` found on these hosts, blockers first, and how many hosts are well."""
+    """Print the findings of `check`, blockers first, and a summary of how many of the hosts have no problems."""
     if findings:
         print_finding_rows(console, findings)
         console.print()
@@ -33,25 +33,25 @@ def print_findings(console: Console, findings: Sequence[Finding], hosts: Sequenc
 
 
 def print_finding_rows(console: Console, findings: Iterable[Finding]) -> None:
-    """Print a row for each finding. If its text has no room beside the names, it is below them."""
-    found = tuple(gathered(findings))
-    names = max(min(len(whose), WIDEST) + len(finding.name) for whose, finding in found)
-    is_narrow = console.width - names < LEAST_FINDING
+    """Print a row for each finding. On a narrow terminal, the text goes below the host and check names."""
+    grouped_findings = tuple(gathered(findings))
+    names_width = max(min(len(host_names), WIDEST) + len(finding.name) for host_names, finding in grouped_findings)
+    is_narrow = console.width - names_width < LEAST_FINDING
     rows: list[tuple[str | Text, ...]] = []
-    for whose, finding in found:
+    for host_names, finding in grouped_findings:
         severity = Text(finding.severity.value, style=_SEVERITY_STYLES[finding.severity])
         remedy = remedy_words(finding)
         texts = (printable(finding.what), *((f"-> {remedy}",) if remedy else ()))
         if is_narrow:
-            where = "" if whose == CLUSTER else f": {whose}"
-            rows += [(severity, f"{finding.name}{where}"), *(("", text) for text in texts)]
+            host_suffix = "" if host_names == CLUSTER else f": {host_names}"
+            rows += [(severity, f"{finding.name}{host_suffix}"), *(("", text) for text in texts)]
         else:
-            rows += [(severity, whose, finding.name, texts[0]), *(("", "", "", text) for text in texts[1:])]
+            rows += [(severity, host_names, finding.name, texts[0]), *(("", "", "", text) for text in texts[1:])]
     print_columns(console, rows)
 
 
 def print_down(console: Console, down: Mapping[str, Sequence[str]]) -> None:
-    """Print what runs have stopped and not started again."""
+    """Print the components that a run has stopped and not yet restarted. ``down`` lists them by host."""
     if down:
         from orchestrator.core.report.down import DOWN_LABEL, down_lines  # loads plans, which `check` does not need
 
@@ -60,10 +60,10 @@ def print_down(console: Console, down: Mapping[str, Sequence[str]]) -> None:
 
 
 def print_error(console: Console, error: OrchestratorError, following: str = "", log: str = "") -> None:
-    """Print a failure: what, where and why, then the command that continues from here."""
-    first, *others = strip_controls(error.message).splitlines() or [""]
-    print_text(console, first, "error: ", "bold red")
-    print_indented(console, others)
+    """Print an error's message and details, the path of the log, and the command to run next."""
+    first_line, *other_lines = strip_controls(error.message).splitlines() or [""]
+    print_text(console, first_line, "error: ", "bold red")
+    print_indented(console, other_lines)
     print_down(console, error.down or {})
     if error.details:
         console.print(Text(f"details: {error.details}", style="dim"), soft_wrap=True)

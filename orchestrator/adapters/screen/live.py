@@ -1,4 +1,4 @@
-"""Progress on a terminal: one line per host, redrawn during the run."""
+"""Shows the progress of a run on a terminal, with one line per host that is redrawn continuously."""
 
 from __future__ import annotations
 
@@ -19,16 +19,17 @@ from orchestrator.ports import Clock
 
 REFRESHES_PER_S = 8
 ALL_LINES_UP_TO = 20
+"""With up to this many hosts, every host has a line on the screen."""
 LINES_OF_MANY = 10
-"""With more hosts than ``ALL_LINES_UP_TO``: those that failed, then those that take longest."""
+"""With more hosts, only this many lines are shown: failed hosts first, then those that have been busy the longest."""
 
 _STYLES = {ACTING: "cyan", WAITING: "yellow", FAILED: "bold red", ALREADY: "dim", "done": "green"}
 
 
 class LiveReporter:
-    """Implements ``ports.Reporter``; a context manager for its screen.
+    """A ``ports.Reporter`` for terminals. Use it as a context manager, which removes the live display on exit.
 
-    Finished phases, failures and notes scroll past as plain lines; at the end only those remain.
+    Finished phases, failures and notes are printed as ordinary lines above the display, and remain on the screen.
     """
 
     def __init__(
@@ -38,7 +39,7 @@ class LiveReporter:
         self._clock = clock
         self._verbose = verbose
         self._board = Board(clock, phases)
-        self._began_at_s = clock.monotonic()
+        self._started_at_s = clock.monotonic()
         self._live: Live | None = None
 
     def __enter__(self) -> LiveReporter:
@@ -47,7 +48,7 @@ class LiveReporter:
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
-        self._close_phase("done" if kind is None else "halted")
+        self._print_phase_end("done" if kind is None else "halted")
         self._hide()
 
     @contextmanager
@@ -57,20 +58,22 @@ class LiveReporter:
         try:
             yield
         finally:
-            if self._board.name:
+            if self._board.phase_name:
                 self._show()
 
     def begin(self, phases: tuple[str, ...]) -> None:
-        """Set all phases of the plan, for `phase 5/12`."""
+        """Record the names of the plan's phases, for headings such as `phase 5/12`."""
         self._board.phases = phases
 
     def phase(self, name: str, title: str, hosts: tuple[str, ...]) -> None:
-        self._close_phase("done")
+        """Print the end of the previous phase, and show the new one."""
+        self._print_phase_end("done")
         self._board.begin(name, title, hosts)
         self._show()
 
     def step(self, host: str, step: str, state: str, detail: str = "") -> None:
-        line = self._board.step(host, step, state, detail)
+        """Update the host's line. Also print a permanent line if the step failed or, if verbose, finished."""
+        line = self._board.record_step(host, step, state, detail)
         if state == FAILED:
             took = format_duration(line.took_s or 0)
             self._print(Text(f"{host} {line.step} failed ({took}): {line.detail}", style=_STYLES[FAILED]))
@@ -78,53 +81,58 @@ class LiveReporter:
             self._print(Text(f"{host} {line.step} {state} ({format_duration(line.took_s or 0)})", style="dim"))
 
     def transfer_progress(self, host: str, done_bytes: int, total_bytes: int) -> None:
+        """Show how much of a file the host has received."""
         self._board.moved(host, done_bytes, total_bytes)
-        if self._board.name or done_bytes < total_bytes:
+        if self._board.phase_name or done_bytes < total_bytes:
             self._show()
         else:
-            self._hide()  # before the first phase the operator may be asked a question
+            self._hide()  # a prompt for the operator may follow before the first phase
 
     def waiting(self, phase: str, reasons: dict[str, str]) -> None:
+        """Show why the phase's barrier is still waiting for each host."""
         self._board.waiting(reasons)
 
     def note(self, text: str) -> None:
+        """Log a note, and print it as a permanent line."""
         logging.getLogger(__name__).info("%s", text)
-        within = f"{self._board.heading}: " if self._board.name else ""
-        self._print(Text(within + printable(text)))
+        prefix = f"{self._board.heading}: " if self._board.phase_name else ""
+        self._print(Text(prefix + printable(text)))
 
     def render(self) -> RenderableType:
-        """Return the current screen: the phase, then one line per host. Called by rich's own thread."""
+        """Return the live display: the phase, then one line per host. rich calls this from its own thread."""
         board, now_s = self._board, self._clock.monotonic()
         lines = tuple(board.lines.values())
         shown = lines if len(lines) <= ALL_LINES_UP_TO else _most_relevant(lines)[:LINES_OF_MANY]
         table = Table.grid(padding=(0, 2))
-        table.width = self._console.width - len("^C")  # at the end of a full line, its echo would shift the screen
+        table.width = self._console.width - len("^C")  # an echoed ^C after a full line would shift the display
         table.add_column(no_wrap=True, max_width=24, overflow="ellipsis")
         table.add_column(no_wrap=True, max_width=24, overflow="ellipsis")
         table.add_column(no_wrap=True, ratio=1, overflow="ellipsis")
         table.add_column(no_wrap=True, justify="right")
-        barrier = dict(board.barrier)
+        barrier_reasons = dict(board.barrier)
         for line in shown:
-            reason = "" if line.under_way else barrier.pop(line.host, "")
+            reason = "" if line.under_way else barrier_reasons.pop(line.host, "")
             elapsed = format_duration(line.elapsed_s(now_s)) if line.state else ""
-            table.add_row(line.host, line.step, _words(line, reason, now_s), elapsed)
-        for host, reason in list(barrier.items())[:LINES_OF_MANY]:
+            table.add_row(line.host, line.step, _status_text(line, reason, now_s), elapsed)
+        for host, reason in list(barrier_reasons.items())[:LINES_OF_MANY]:
             table.add_row(host, "", Text(f"waiting: {reason}", style=_STYLES[WAITING]), "")
-        return Group(self._heading(now_s), table, *_hidden_hosts(lines, shown))
+        return Group(self._heading(now_s), table, *_hidden_hosts_summary(lines, shown))
 
     def _heading(self, now_s: float) -> Text:
-        total = format_duration(now_s - self._began_at_s)
-        if not self._board.name:
+        total = format_duration(now_s - self._started_at_s)
+        if not self._board.phase_name:
             return Text(f"{total} since the start", style="dim")
-        top = Text(no_wrap=True, overflow="ellipsis")
-        top.append(self._board.heading, style="bold")
-        top.append(f"  {format_duration(self._board.elapsed_s)} of {total}  ", style="dim")
-        return top.append(self._board.doing)
+        heading = Text(no_wrap=True, overflow="ellipsis")
+        heading.append(self._board.heading, style="bold")
+        heading.append(f"  {format_duration(self._board.elapsed_s)} of {total}  ", style="dim")
+        return heading.append(self._board.doing)
 
-    def _close_phase(self, end: str) -> None:
-        if self._board.name:
+    def _print_phase_end(self, result: str) -> None:
+        if self._board.phase_name:
             took = format_duration(self._board.elapsed_s)
-            self._print(Text(f"{self._board.heading} {end} ({took})", style="red" if end == "halted" else "green"))
+            self._print(
+                Text(f"{self._board.heading} {result} ({took})", style="red" if result == "halted" else "green")
+            )
 
     def _show(self) -> None:
         if self._live is None:
@@ -145,33 +153,33 @@ class LiveReporter:
                 live.stop()
 
     def _print(self, text: Text) -> None:
-        # A broken screen must not end a run: the hosts and the journal have its state.
+        # A broken terminal must not stop a run, whose state is on the hosts and in the journal.
         with suppress(OSError):
             self._console.print(text, soft_wrap=True)
 
 
-def _words(line: Line, barrier: str, now_s: float) -> Text:
-    if barrier:
-        return Text(f"waiting: {barrier}", style=_STYLES[WAITING])
+def _status_text(line: Line, barrier_reason: str, now_s: float) -> Text:
+    if barrier_reason:
+        return Text(f"waiting: {barrier_reason}", style=_STYLES[WAITING])
     if line.move:
         return Text(line.move.words(now_s), style=_STYLES[ACTING])
-    words = line.detail if line.state == ACTING and line.detail else line.state
+    text = line.detail if line.state == ACTING and line.detail else line.state
     if line.state in (WAITING, FAILED) and line.detail:
-        words = f"{line.state}: {line.detail}"
-    return Text(words, style=_STYLES.get(line.state, ""))
+        text = f"{line.state}: {line.detail}"
+    return Text(text, style=_STYLES.get(line.state, ""))
 
 
 def _most_relevant(lines: Sequence[Line]) -> tuple[Line, ...]:
-    """Return the hosts that failed or are at work, the latter sorted by how long they take."""
-    telling = (line for line in lines if line.under_way or line.state == FAILED)
-    return tuple(sorted(telling, key=lambda line: (line.state != FAILED, line.since_s)))
+    """Return the lines of the failed hosts, followed by those of the busy hosts, longest-running first."""
+    relevant = (line for line in lines if line.under_way or line.state == FAILED)
+    return tuple(sorted(relevant, key=lambda line: (line.state != FAILED, line.since_s)))
 
 
-def _hidden_hosts(lines: Sequence[Line], shown: Sequence[Line]) -> tuple[Text, ...]:
+def _hidden_hosts_summary(lines: Sequence[Line], shown: Sequence[Line]) -> tuple[Text, ...]:
     if len(shown) == len(lines):
         return ()
-    over = sum(1 for line in lines if line.took_s is not None)
+    finished = sum(1 for line in lines if line.took_s is not None)
     failed = sum(1 for line in lines if line.state == FAILED)
     busy = sum(1 for line in lines if line.under_way)
-    words = f"{over} of {len(lines)} hosts done, {failed} of them failed; {busy} running"
-    return (Text(f"{words}; {len(lines) - len(shown)} not shown", style="dim"),)
+    summary = f"{finished} of {len(lines)} hosts done, {failed} of them failed; {busy} running"
+    return (Text(f"{summary}; {len(lines) - len(shown)} not shown", style="dim"),)

@@ -1,4 +1,4 @@
-"""What the tables of a report are made of: headings, labels, grids, lines that are never wrapped."""
+"""Layout helpers for console output: headings, labelled values, columns and unwrapped lines."""
 
 from __future__ import annotations
 
@@ -16,99 +16,104 @@ if TYPE_CHECKING:
     from orchestrator.core.report.plan import Lines
 
 WIDEST = 24
-"""The widest column but the last, on a terminal, in characters."""
+"""The maximum width of every column except the last, on a terminal, in characters."""
 MIN_TEXT = 20
-"""The narrowest last column, on a terminal."""
+"""The minimum width of the last column, on a terminal, in characters."""
 MOST_COLUMNS = 1_000
-"""No terminal is wider. What has more columns is a file or a pipe, where nothing is wrapped."""
+"""A console that is wider than this is taken to be a file or a pipe, where text is not wrapped."""
 
 
 def print_text(console: Console, text: str, label: str = "", label_style: str = "", style: str = "") -> None:
-    """Print a text behind its label. On a terminal it wraps between words, and all lines begin behind the label."""
+    """Print a label followed by a text. On a terminal, the text wraps between words and is indented past the label."""
     is_terminal = console.width <= MOST_COLUMNS
-    pieces = _wrapped(text, max(MIN_TEXT, console.width - len(label))) if is_terminal else [text]
-    for number, piece in enumerate(pieces or [""]):
-        start = " " * len(label) if number else label
-        console.print(Text.assemble((start, label_style), (piece, style)), soft_wrap=True)
+    fragments = _wrap_lines(text, max(MIN_TEXT, console.width - len(label))) if is_terminal else [text]
+    for number, fragment in enumerate(fragments or [""]):
+        prefix = " " * len(label) if number else label
+        console.print(Text.assemble((prefix, label_style), (fragment, style)), soft_wrap=True)
 
 
 def print_pairs(console: Console, lines: Lines) -> None:
-    """Print labels and values. A command is on one line, so that it can be copied."""
+    """Print aligned labels and values, without indentation. A command is never wrapped, so that it can be copied."""
     width = max(len(label) for label, _ in lines)
     for label, value in lines:
-        start, text = label.ljust(width + 2), printable(value)
+        prefix, text = label.ljust(width + 2), printable(value)
         if label == "next" or value.startswith("orchestrator "):
-            console.print(Text.assemble((start, "dim"), text), soft_wrap=True)
+            console.print(Text.assemble((prefix, "dim"), text), soft_wrap=True)
         else:
-            print_text(console, text, start, "dim")
+            print_text(console, text, prefix, "dim")
 
 
 def print_lines(console: Console, lines: Iterable[str]) -> None:
-    """Print the lines unchanged, one below the other."""
+    """Print each line without wrapping it."""
     for line in lines:
         console.print(Text(printable(line)), soft_wrap=True)
 
 
 def print_indented(console: Console, lines: Iterable[str]) -> None:
-    """Print lines whose blanks mean something. Only their author can say where a line ends."""
-    console.file.writelines(f"{strip_controls(line)}\n" for line in lines)  # rich would take a minute for a large diff
+    """Print lines whose whitespace is significant, such as a diff, without wrapping or reformatting them."""
+    # Write to the file directly, because rich would take a minute for a large diff.
+    console.file.writelines(f"{strip_controls(line)}\n" for line in lines)
     console.file.flush()
 
 
 def print_next(console: Console, command: str) -> None:
+    """Print the command that the operator should run next, on one line."""
     console.print(Text.assemble(("next: ", "bold"), printable(command)), soft_wrap=True)
 
 
 def print_rows(console: Console, rows: Iterable[Sequence[str]]) -> None:
-    """Print a dim heading and the rows below it, in columns. Never wrapped, so that any value can be copied."""
-    found = [[printable(value) for value in row] for row in rows]
-    widths = [max(len(row[column]) for row in found) for column in range(len(found[0]))]
-    for number, row in enumerate(found):
+    """Print a table whose first row is a dim header. Nothing is wrapped, so that any value can be copied."""
+    table = [[printable(value) for value in row] for row in rows]
+    widths = [max(len(row[column]) for row in table) for column in range(len(table[0]))]
+    for number, row in enumerate(table):
         line = "  ".join(value.ljust(width) for value, width in zip(row, widths, strict=True)).rstrip()
         console.print(Text(f"  {line}", style="" if number else "dim"), soft_wrap=True)
 
 
 def heading(console: Console, text: str) -> None:
+    """Print a blank line and a bold heading."""
     console.print()
     console.print(Text(text, style="bold"))
 
 
 def print_labelled(console: Console, lines: Lines, indent: int = 2) -> None:
-    """Print labels and values."""
+    """Print dim labels and their values as two columns."""
     print_columns(console, [(Text(label, style="dim"), value) for label, value in lines], indent=indent)
 
 
 def print_columns(
     console: Console, rows: Iterable[Sequence[str | Text]], least: Sequence[int] = (), indent: int = 2
 ) -> None:
-    """Print rows in columns, two blanks apart; the first columns are at least as wide as ``least`` says.
+    """Print rows as columns that are two spaces apart. ``min_widths`` has the minimum widths of the first columns.
 
-    On a terminal long texts wrap between words. A word that is too long for its column, such as a path, is never cut:
-    the terminal wraps it, so that it can be copied.
+    On a terminal, long texts wrap between words. A word that is too long for its column, such as a path, is not split.
+    The terminal wraps it instead, so that it can still be copied.
     """
-    found = [[it if isinstance(it, Text) else Text(it) for it in row] for row in rows]
-    if not found:
+    table = [[cell if isinstance(cell, Text) else Text(cell) for cell in row] for row in rows]
+    if not table:
         return
     is_terminal = console.width <= MOST_COLUMNS
-    widths = [max(len(row[column]) for row in found) for column in range(len(found[0]) - 1)]
+    widths = [max(len(row[column]) for row in table) for column in range(len(table[0]) - 1)]
     widths = [min(width, WIDEST) if is_terminal else width for width in widths]
     widths = [max(pair) for pair in zip_longest(widths, least, fillvalue=0)]
     widths.append(max(MIN_TEXT, console.width - indent - sum(widths) - 2 * len(widths)))
-    for row in found:
-        cells = [_wrapped(cell.plain, width) for cell, width in zip(row, widths, strict=True)]
-        for pieces in zip_longest(*cells, fillvalue=""):
+    for row in table:
+        cells = [_wrap_lines(cell.plain, width) for cell, width in zip(row, widths, strict=True)]
+        for fragments in zip_longest(*cells, fillvalue=""):
             line = Text(" " * indent)
-            for cell, piece, width in zip(row, pieces, [*widths[:-1], 0], strict=True):
-                line.append(piece.rjust(width) if cell.justify == "right" else piece.ljust(width), style=cell.style)
+            for cell, fragment, width in zip(row, fragments, [*widths[:-1], 0], strict=True):
+                line.append(
+                    fragment.rjust(width) if cell.justify == "right" else fragment.ljust(width), style=cell.style
+                )
                 line.append("  ")
             line.rstrip()
             console.print(line, soft_wrap=True)
 
 
-def _wrapped(text: str, width: int) -> list[str]:
-    """Lines of at most this width, unless a word is longer."""
+def _wrap_lines(text: str, width: int) -> list[str]:
+    """Wrap a text into lines of at most ``width`` characters. A longer word is not split."""
     return [
-        it
+        wrapped_line
         for line in text.splitlines()
-        for it in wrap(line, width, break_long_words=False, break_on_hyphens=False, replace_whitespace=False)
+        for wrapped_line in wrap(line, width, break_long_words=False, break_on_hyphens=False, replace_whitespace=False)
     ]

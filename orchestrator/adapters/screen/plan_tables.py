@@ -1,4 +1,4 @@
-"""Draws plans, as `core/report` words them, on a console."""
+"""Prints a plan on a console. The texts come from `core/report`; this module only lays them out."""
 
 from __future__ import annotations
 
@@ -25,8 +25,9 @@ from orchestrator.core.report.cost import change_heading, change_rows, cost_line
 from orchestrator.core.runs.phases import point_of_no_return
 
 WIDEST_RULE = 120
+"""The maximum width of the horizontal line that marks the point of no return."""
 LEAST_STEP = 40
-"""The narrowest terminal, without the names in a row, that has room for the text of a step beside them."""
+"""A step's description is printed beside the host and step names only if this many columns remain for it."""
 _CHANGE_STYLES = {Change.CREATED: "red", Change.CHANGED: "yellow", Change.DELETED: "green"}
 
 
@@ -39,10 +40,15 @@ def print_plan(
     next_step: str = "",
     rows: Sequence[ResourceCost] = (),
 ) -> None:
-    """Print what would happen, what matters most first, and the command that does it last.
+    """Print what the plan would do, most important parts first, and end with ``next_command``, which runs it.
 
-    ``brief`` prints one line for each phase, not its steps. With ``verbose`` 1 it adds every command that would run or
-    look; with 2 also the scripts' texts. With ``rows`` it adds every object that these name.
+    Args:
+        console: The console to print on.
+        plan: The plan to print.
+        verbose: 1 adds the command of every action and query; 2 also adds the text of the scripts.
+        brief: Print one line per phase instead of its steps.
+        next_command: The command that runs the plan, if any.
+        resource_costs: If given, list every changed object of these resources instead of a summary.
     """
     console.print(Text(f"{render.TITLES[plan.kind]} {plan.inventory.cluster}", style="bold"))
     print_labelled(console, (*render.subject(plan), *render.summary(plan)))
@@ -56,10 +62,10 @@ def print_plan(
         print_labelled(console, consequences)
     heading(console, "What happens")
     if brief:
-        _print_titles(console, plan)
+        _print_phase_titles(console, plan)
     else:
         _print_phases(console, plan, verbose)
-        heading(console, "Which run, and what proves it")
+        heading(console, "Run identity and proof")
         print_labelled(console, render.identity(plan))
     if verbose > 1:
         _print_scripts(console, plan)
@@ -79,32 +85,32 @@ def _print_phases(console: Console, plan: Plan, verbose: int) -> None:
         _print_phase(console, plan, phase, verbose)
 
 
-def _print_titles(console: Console, plan: Plan) -> None:
+def _print_phase_titles(console: Console, plan: Plan) -> None:
     """Print one line for each phase."""
     no_return = point_of_no_return(plan) if plan.snapshot else None
-    after = plan.phases.index(no_return) if no_return else len(plan.phases)
+    no_return_index = plan.phases.index(no_return) if no_return else len(plan.phases)
     width = max(len(render.heading(plan, phase)) for phase in plan.phases)
-    for phases in (plan.phases[:after], plan.phases[after:]):
+    for phases in (plan.phases[:no_return_index], plan.phases[no_return_index:]):
         if phases and phases[0] is no_return:
             _print_no_return(console)
         print_columns(console, [(render.heading(plan, phase), phase.title) for phase in phases], (width,))
 
 
-def _print_cost(console: Console, cost: Cost, rows: Sequence[ResourceCost]) -> None:
-    """Print what happened since the snapshot, like a diff; with ``rows`` one line per object."""
+def _print_cost(console: Console, cost: Cost, resource_costs: Sequence[ResourceCost]) -> None:
+    """Print the changes since the snapshot like a diff, with one line per object if ``resource_costs`` is given."""
     heading(console, "What it costs")
     print_labelled(console, cost_lines(cost))
     for change in Change:
         if not cost.total(change):
             continue
         console.print(Padding(Text(change_heading(cost, change), style=_CHANGE_STYLES[change]), (0, 0, 0, 2)))
-        if rows:
-            for line in every_object(rows, change):
+        if resource_costs:
+            for line in every_object(resource_costs, change):
                 console.print(Text(f"    {line}"), soft_wrap=True)
             continue
         changed = change_rows(cost, change)
-        found = [(Text(number, justify="right"), resource, names) for number, resource, names in changed]
-        print_columns(console, found, indent=6)
+        rows = [(Text(number, justify="right"), resource, names) for number, resource, names in changed]
+        print_columns(console, rows, indent=6)
 
 
 def _print_no_return(console: Console) -> None:
@@ -114,27 +120,31 @@ def _print_no_return(console: Console) -> None:
 def _print_phase(console: Console, plan: Plan, phase: Phase, verbose: int) -> None:
     console.print()
     print_columns(console, [(Text(render.heading(plan, phase), "bold"), phase.title)], indent=0)
-    widths = _widths(plan)
+    widths = _column_widths(plan)
     steps = [(render.hosts_words(plan, row.hosts), row.name, row.what) for row in step_words.rows(plan, phase)]
     if console.width - sum(widths) < LEAST_STEP:
-        print_columns(console, [it for hosts, name, what in steps for it in ((hosts, name), ("", what))], widths[:1])
+        print_columns(
+            console,
+            [row for hosts, name, description in steps for row in ((hosts, name), ("", description))],
+            widths[:1],
+        )
     else:
         print_columns(console, steps, widths)
     conditions = step_words.conditions(plan, phase)
-    print_columns(console, [(Text(label, "dim"), Text(words, "dim")) for label, words in conditions], widths[:1])
+    print_columns(console, [(Text(label, "dim"), Text(text, "dim")) for label, text in conditions], widths[:1])
     if verbose:
         _print_commands(console, plan, phase)
 
 
-def _widths(plan: Plan) -> tuple[int, int]:
+def _column_widths(plan: Plan) -> tuple[int, int]:
     """Return the widths of the host and step columns, so that they align in all phases."""
     rows = [row for phase in plan.phases for row in step_words.rows(plan, phase)]
-    hosts = max((len(render.hosts_words(plan, row.hosts)) for row in rows), default=0)
-    return min(hosts, WIDEST), min(max((len(row.name) for row in rows), default=0), WIDEST)
+    hosts_width = max((len(render.hosts_words(plan, row.hosts)) for row in rows), default=0)
+    return min(hosts_width, WIDEST), min(max((len(row.name) for row in rows), default=0), WIDEST)
 
 
 def _print_commands(console: Console, plan: Plan, phase: Phase) -> None:
-    """Print one line per command, never wrapped, so that it can be copied."""
+    """Print each command on one unwrapped line, so that it can be copied."""
     for verb, hosts, command in step_words.commands(plan, phase):
         console.print(Text(f"    {verb:4} {hosts}: {command}", style="dim"), soft_wrap=True)
 

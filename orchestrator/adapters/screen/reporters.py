@@ -1,6 +1,6 @@
-"""The choice of a command's reporter and consoles. Modules that a command does not need are not loaded.
+"""Creates the consoles for a command's output, and chooses the reporter that shows its progress.
 
-The consoles that results and failures are printed on: they wrap only on a terminal.
+Modules are imported on demand, so that a command loads only those that it needs.
 """
 
 from __future__ import annotations
@@ -15,47 +15,43 @@ from typing import TYPE_CHECKING, TextIO
 if TYPE_CHECKING:
     from rich.console import Console
 
+    from orchestrator.adapters.screen.live import LiveReporter
+    from orchestrator.adapters.screen.plain import PlainReporter
+    from orchestrator.ports import Clock
+
 UNWRAPPED = 20_000
-"""The width of a console that is no terminal, in characters: a path or a hash in a log is never cut in two."""
-_BLANKS = re.compile(r" +((?:\x1b\[[0-9;]*m)*)(?=\n|$)")
+"""The width in characters of a console that is not a terminal, so that a path or a hash in a log is never split."""
+_TRAILING_SPACES = re.compile(r" +((?:\x1b\[[0-9;]*m)*)(?=\n|$)")
 
 
-class _Trimmed:
-    """Writes to a stream without the blanks that fill the lines of a table."""
+class _TrimmingStream:
+    """A stream wrapper that removes the trailing spaces with which rich pads the lines of a table."""
 
     def __init__(self, stream: TextIO) -> None:
         self._stream = stream
 
     def write(self, text: str) -> int:
-        return self._stream.write(_BLANKS.sub(r"\1", text))
+        return self._stream.write(_TRAILING_SPACES.sub(r"\1", text))
 
     def __getattr__(self, name: str) -> object:
         return getattr(self._stream, name)
 
 
 def make_console(stream: TextIO) -> Console:
-    """Return a console that prints texts literally: no markup, no emoji, no guessed highlights.
+    """Return a console that prints text literally, without markup, emoji or automatic highlighting.
 
-    Only a terminal has a width. Elsewhere nothing is wrapped, whatever COLUMNS says.
+    Text is wrapped only on a terminal. Other streams ignore the COLUMNS variable.
     """
     from rich.console import Console
 
-    plain = {"markup": False, "emoji": False, "highlight": False}
+    literal_options = {"markup": False, "emoji": False, "highlight": False}
     if stream.isatty():
-        return Console(file=stream, **plain)  # type: ignore[arg-type]
-    return Console(file=_Trimmed(stream), width=UNWRAPPED, height=25, **plain)  # type: ignore[arg-type]
-
-
-if TYPE_CHECKING:
-    from rich.console import Console
-
-    from orchestrator.adapters.screen.live import LiveReporter
-    from orchestrator.adapters.screen.plain import PlainReporter
-    from orchestrator.ports import Clock
+        return Console(file=stream, **literal_options)  # type: ignore[arg-type]
+    return Console(file=_TrimmingStream(stream), width=UNWRAPPED, height=25, **literal_options)  # type: ignore[arg-type]
 
 
 class QuietReporter:
-    """Shows nothing: the error at the end reports a failure. Implements ``ports.Reporter``."""
+    """A ``ports.Reporter`` that shows no progress. A failure is still reported by the command's final error."""
 
     def __enter__(self) -> QuietReporter:
         return self
@@ -69,21 +65,22 @@ class QuietReporter:
         yield
 
     def begin(self, phases: tuple[str, ...]) -> None:
-        pass
+        """Ignore the list of phases."""
 
     def phase(self, name: str, title: str, hosts: tuple[str, ...]) -> None:
-        pass
+        """Ignore the start of a phase."""
 
     def step(self, host: str, step: str, state: str, detail: str = "") -> None:
-        pass
+        """Ignore the state of a step."""
 
     def transfer_progress(self, host: str, done_bytes: int, total_bytes: int) -> None:
-        pass
+        """Ignore the progress of a transfer."""
 
     def waiting(self, phase: str, reasons: dict[str, str]) -> None:
-        pass
+        """Ignore the reasons why a barrier is waiting."""
 
     def note(self, text: str) -> None:
+        """Write a note to the log only."""
         logging.getLogger(__name__).info("%s", text)
 
 
@@ -105,9 +102,10 @@ def make_reporter(
     clock: Clock | None = None,
     phases: Sequence[str] = (),
 ) -> LiveReporter | PlainReporter | QuietReporter:
-    """Return the reporter that fits stderr; use it as a context manager while the command runs.
+    """Return the reporter that suits stderr. Use it as a context manager while the command runs.
 
-    ``phases`` are those of the plan, in order, for `phase 5/12`; a run sets them when it starts.
+    ``phases`` are the names of the plan's phases, in order, for headings such as `phase 5/12`. A run sets them itself
+    when it starts.
     """
     if quiet:
         return QuietReporter()
@@ -115,8 +113,8 @@ def make_reporter(
 
     console = stderr()
     clock = SystemClock() if clock is None else clock
-    moving = sys.stderr.isatty() if stderr_is_terminal is None else stderr_is_terminal
-    if moving and not console.is_dumb_terminal:
+    is_terminal = sys.stderr.isatty() if stderr_is_terminal is None else stderr_is_terminal
+    if is_terminal and not console.is_dumb_terminal:
         from orchestrator.adapters.screen.live import LiveReporter
 
         return LiveReporter(console, clock, phases=phases, verbose=verbose)

@@ -1,4 +1,4 @@
-"""Draws what `core/report` says of a run, a backup and a failure on a console."""
+"""Prints the status and results of runs and backups. The texts come from `core/report`."""
 
 from __future__ import annotations
 
@@ -55,18 +55,20 @@ def print_result(
     page: Path | None = None,
     identity: str = "",
 ) -> None:
-    """Print the last lines of a run."""
+    """Print the summary at the end of a run, with the path of its report if there is one."""
     *lines, last = result_lines(plan, result, total_s, str(inventory), served, identity)
-    print_pairs(console, (*lines, *((("report", str(page)),) if page else ()), last))
+    if page:
+        lines.append(("report", str(page)))
+    print_pairs(console, (*lines, last))
 
 
 def print_evidence(console: Console, restored: Restored, found: Evidence) -> None:
-    """Print what the restored cluster holds: by member, by resource, and which objects may be dead."""
+    """Print the contents of the restored cluster by member and by resource, and the objects that may be stale."""
     heading(console, "What the restored cluster holds")
     tables = [member_rows(found, restored)] if found.members else []
     tables += [resource_rows(found)] if found.resources else []
     for rows in tables:
-        console.print(_numbers(rows))
+        console.print(_number_table(rows))
         console.print()
     print_labelled(console, evidence_lines(found))
     for kind in StaleKind:
@@ -75,13 +77,13 @@ def print_evidence(console: Console, restored: Restored, found: Evidence) -> Non
     console.print()
 
 
-def _numbers(rows: Iterable[Sequence[str]]) -> RenderableType:
-    """Format a table with words on the left, numbers on the right, and a dim heading."""
-    head, *body = rows
+def _number_table(rows: Iterable[Sequence[str]]) -> RenderableType:
+    """Return a table with a dim header, labels in the first column and right-aligned numbers in the others."""
+    header, *body = rows
     table = Table.grid(padding=(0, 2, 0, 0))
-    for number in range(len(head)):
-        table.add_column(justify="right" if number else "left", overflow="fold")
-    table.add_row(*head, style="dim")
+    for column in range(len(header)):
+        table.add_column(justify="right" if column else "left", overflow="fold")
+    table.add_row(*header, style="dim")
     for row in body:
         table.add_row(*row)
     return Padding(table, (0, 0, 0, 2))
@@ -97,13 +99,17 @@ def print_status(
     history: Iterable[Mapping[str, Any]] = (),
     silent: Sequence[str] = (),
 ) -> None:
-    """Print the state in one sentence, how to go on, then who holds the masters and how far each phase and host is."""
+    """Print the status of a run.
+
+    The output starts with a one-sentence summary and the commands that continue the run. It then shows who has claimed
+    the masters, the state of each phase and host, and the journal entries in ``history``.
+    """
     print_text(console, printable(found.sentence), style="bold")
     print_down(console, found.down)
-    for number, way in enumerate(found.ways):
+    for number, option in enumerate(found.ways):
         label = "  or: " if number else "next: "
-        console.print(Text.assemble((label, "bold"), way.command.line(str(inventory))), soft_wrap=True)
-        print_text(console, way.meaning, " " * 6)
+        console.print(Text.assemble((label, "bold"), option.command.line(str(inventory))), soft_wrap=True)
+        print_text(console, option.meaning, " " * 6)
     heading(console, f"Run {plan.run}: {plan.kind} of {plan.inventory.cluster}, plan {plan.sha256[:12]}")
     for line in holder_lines(plan.masters, claims, silent):
         print_text(console, line, "  ")
@@ -124,35 +130,38 @@ def print_runs(
     inventory: Path | str,
     silent: Sequence[str] = (),
 ) -> None:
-    """Print a first line, the runs that the masters know, and the commands that still undo something."""
+    """Print a title, the runs recorded on the masters, and the commands that can still undo or clean up a run."""
     console.print(Text(first, style="bold"))
     if silent:
-        print_text(console, join_names(silent), "no answer: ")
+        print_text(console, join_names(silent), "unreachable: ")
     if history.runs or history.unreadable:
         console.print()
         print_rows(console, run_rows(history, now_s))
-    for why in history.unreadable.values():
-        print_text(console, why, "unreadable: ")
+    for reason in history.unreadable.values():
+        print_text(console, reason, "unreadable: ")
     for run in (run for run in history.runs if run.can):
         heading(console, f"{run.plan.run} can still be undone or cleaned up")
         print_pairs(console, left_lines(run, str(inventory)))
 
 
 def _phase_rows(plan: Plan, records: Records) -> Iterator[tuple[str, Text, Text]]:
-    """A row for each phase that is open, and one for all phases before it and after it."""
-    found = [(it, _hosts_by_state(plan, it)) for it in phase_states(plan, records)]
-    for state, group in groupby(found, lambda it: it[0].state):
-        phases = list(group)
+    """Yield the rows of the phase table.
+
+    Consecutive phases in the same state share one row, unless one of them has details about its hosts.
+    """
+    for state, group in groupby(phase_states(plan, records), lambda phase_state: phase_state.state):
+        phases = [(phase_state.phase, _describe_host_states(plan, phase_state)) for phase_state in group]
         style = _STATE_STYLES[state]
-        if any(hosts for _, hosts in phases):
-            yield from ((render.heading(plan, it.phase), Text(state.value, style=style), hosts) for it, hosts in phases)
+        if any(details for _, details in phases):
+            for phase, details in phases:
+                yield render.heading(plan, phase), Text(state.value, style=style), details
         else:
-            names = dict.fromkeys(it.phase.name.value for it, _ in (phases[0], phases[-1]))
+            names = dict.fromkeys(phase.name.value for phase, _ in (phases[0], phases[-1]))
             yield " to ".join(names), Text(state.value, style=style), Text()
 
 
-def _hosts_by_state(plan: Plan, phase_state: PhaseState) -> Text:
-    """Describe the hosts' states if they differ, and why."""
+def _describe_host_states(plan: Plan, phase_state: PhaseState) -> Text:
+    """List the hosts by state if their states differ or they are running or in doubt, followed by any reasons."""
     text = Text()
     groups = [(state, hosts) for state, hosts in phase_state.hosts.items() if hosts]
     if len(groups) > 1 or (groups and groups[0][0] in (State.DOUBT, State.RUNNING)):
@@ -176,6 +185,6 @@ def print_backup(
     compared: SameContent | None = None,
     secrets: Archived | None = None,
 ) -> None:
-    """Print what was saved, from where, and what was deleted."""
+    """Print which backup was saved, which host it came from, and which old backups were deleted."""
     archive = archive_lines(secrets) if secrets else ()
     print_pairs(console, (*backup_lines(path, facts, removed, failed, compared), *archive))

@@ -1,4 +1,4 @@
-"""Draws the reports of `core/backups/inspection.py` on a console."""
+"""Prints the results of verifying and inspecting a snapshot. The texts come from `core/backups/inspection.py`."""
 
 from __future__ import annotations
 
@@ -19,12 +19,12 @@ from orchestrator.etcd.verify import Verification
 
 
 def print_verification(console: Console, found: Verification) -> None:
-    """Print the verdict first, then what is damaged and where."""
+    """Print whether the snapshot is intact, followed by the kind and location of any damage."""
     print_labelled(console, verification_lines(found), indent=0)
 
 
 def print_inspection(console: Console, found: Inspection, now_s: float) -> None:
-    """Print etcd's figures, then the Kubernetes objects in the file."""
+    """Print the snapshot's etcd statistics, followed by the Kubernetes objects that it contains."""
     print_labelled(console, tuple((name, printable(text)) for name, text in etcd_lines(found)), indent=0)
     lines = kubernetes_lines(found, now_s)
     if not lines:

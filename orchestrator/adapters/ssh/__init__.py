@@ -1,6 +1,6 @@
-"""SSH: connections, commands, pushes and transfers."""
+"""The SSH adapter: connects to hosts, runs commands on them and copies files to them."""
 
 import warnings
 
-# asyncssh still names DSA's classes; cryptography warns of that on every start, which tells an operator nothing.
+# asyncssh imports the DSA classes, so cryptography would warn at every start. The operator cannot act on that warning.
 warnings.filterwarnings("ignore", message="DSA is deprecated")

@@ -1,4 +1,4 @@
-"""What a host's shell reads: the only place where values become command lines."""
+"""Builds the text that is sent to a host's shell. This is the only place where values become command lines."""
 
 from __future__ import annotations
 
@@ -11,70 +11,89 @@ from orchestrator.core.model.outcome import Command
 from orchestrator.core.runs.markers import LOOKED
 
 WAITING = ("sh", "-s")
-"""A shell that reads its script from standard input. The login shell sees this command line and no other: csh takes no
-newline between quotes, and fish changes backslashes there."""
+"""The command line of a shell that reads its script from standard input.
+
+Scripts are never passed on the login shell's command line, because csh rejects a newline between quotes and fish
+changes backslashes there.
+"""
 
 RUNS = "orchestrator: it runs\n"
-"""A script that runs prints this first, on both streams: sudo has started it, and the connection is alive. What stands
-before it is a greeting of the login shell or a warning of sudo's."""
+"""Every script prints this first, on stdout and stderr, to show that sudo started it and the connection is alive.
 
-_SYNC = 'if command -v gnusync >/dev/null; then sync() { gnusync "$@"; }; fi\n'
-"""uutils' `sync FILE` flushes all disks, and its `--data` ignores errors. Ubuntu keeps GNU's under this name."""
+Any output before the marker comes from the login scripts or is a warning from sudo.
+"""
+
+_USE_GNU_SYNC = 'if command -v gnusync >/dev/null; then sync() { gnusync "$@"; }; fi\n'
+"""Shell code that makes `sync` run GNU's version, which Ubuntu installs as `gnusync`.
+
+The uutils version of `sync FILE` flushes all disks, and its `--data` option ignores errors.
+"""
 
 
 def look_words(command: Command) -> tuple[tuple[str, ...], bytes]:
-    """Return the command line and the standard input of a look.
+    """Return the command line and the standard input that run a query (a read-only command).
 
-    The host also enforces the timeout, because a look must leave no process behind; and it answers in English,
-    whatever the login's language.
+    The timeout is also enforced on the host, because a query must not leave a process behind. The locale is set to C,
+    so that the output is in English whatever the login user's language is.
     """
-    limit = ("timeout", "-k", "5", str(math.ceil(command.timeout_s) + 1))
+    timeout_argv = ("timeout", "-k", "5", str(math.ceil(command.timeout_s) + 1))
     if command.script:
-        text = f"export LC_ALL=C\n{ECHO}{_SYNC}{assignments(command.values)}{command.script}"
-        return (*limit, "sh", "-s", "--", *command.argv[1:]), script_stdin(text)
-    return (*limit, "env", "LC_ALL=C", *command.argv), b""
+        text = f"export LC_ALL=C\n{ECHO}{_USE_GNU_SYNC}{assignments(command.values)}{command.script}"
+        return (*timeout_argv, "sh", "-s", "--", *command.argv[1:]), script_stdin(text)
+    return (*timeout_argv, "env", "LC_ALL=C", *command.argv), b""
 
 
-_SAY_SO = f"printf %s {shlex.quote(RUNS)}; printf %s {shlex.quote(RUNS)} >&2\n"
+_PRINT_START_MARKER = f"printf %s {shlex.quote(RUNS)}; printf %s {shlex.quote(RUNS)} >&2\n"
 
 
 def marked(words: Sequence[str], text: bytes) -> bytes:
-    """Return what a waiting shell reads to run a command: first it says that it runs."""
+    """Return the input that makes `sh -s` print the start marker and then run ``argv`` with ``stdin`` as its input."""
     if tuple(words) != WAITING:
-        text = script_stdin(_piped(words, text))
-    return _SAY_SO.encode() + text
+        text = script_stdin(_pipeline(words, text))
+    return _PRINT_START_MARKER.encode() + text
 
 
-def _piped(words: Sequence[str], text: bytes) -> str:
-    return (f"printf %s {shlex.quote(text.decode())} | " if text else "") + shlex.join(words)
+def _pipeline(argv: Sequence[str], stdin: bytes) -> str:
+    return (f"printf %s {shlex.quote(stdin.decode())} | " if stdin else "") + shlex.join(argv)
 
 
 def look_after_acts(command: Command) -> str:
-    """Return what follows a call of `act` in host.sh: a look, if all acts have succeeded."""
-    return f'[ -z "$all_done" ] || {{ printf %s {shlex.quote(LOOKED)}; {_piped(*look_words(command))}; }}'
+    """Return shell code to append to a call of `act` in host.sh, which runs the query if all actions succeeded."""
+    return f'[ -z "$all_done" ] || {{ printf %s {shlex.quote(LOOKED)}; {_pipeline(*look_words(command))}; }}'
 
 
 def open_stdin(text: str) -> bytes:
-    """Return what a waiting shell reads to run a script with open pipes. It says that it runs once it has read all of
-    it: what follows is the script's standard input."""
-    return f"{{\n{_SAY_SO}{text}\nexit\n}}\n".encode()
+    """Return the input that makes `sh -s` run a script whose standard input stays open.
+
+    The shell prints the start marker after it has read the whole script. Everything that is sent after the marker
+    appears goes to the script's standard input.
+    """
+    return f"{{\n{_PRINT_START_MARKER}{text}\nexit\n}}\n".encode()
 
 
 def script_stdin(text: str) -> bytes:
-    """Wrap a script for ``sh -s``. As one compound command it runs whole or not at all, and cannot read itself."""
+    """Return the input that makes `sh -s` run a script whose standard input is /dev/null.
+
+    The script is wrapped in one compound command. It therefore does not run at all if it arrives truncated, and its
+    commands cannot consume the script's own text.
+    """
     return f"{{\n:\n{text}\n}} </dev/null\n".encode()
 
 
 def call_line(function: str, *values: object) -> str:
-    """Return a line that calls a function of host.sh."""
+    """Return a shell line that calls a function of host.sh, with the arguments quoted."""
     return shlex.join((function, *(str(value) for value in values)))
 
 
 def run_text(command: Command) -> str:
-    """Return the text that act.sh runs: the script with its values set, or the program in place of the shell.
+    """Return the script that act.sh runs for an action.
 
-    A program, such as a hook, gets the usual umask: what it makes may be for others.
+    If the command is a script, this is its text with its variables and arguments set. Otherwise the shell replaces
+    itself with the executable. An executable, such as a hook, gets the usual umask, because other users may need to
+    read the files that it creates.
     """
     if command.script:
-        return f"{ECHO}{_SYNC}{assignments(command.values)}set -- {shlex.join(command.argv[1:])}\n{command.script}"
+        return (
+            f"{ECHO}{_USE_GNU_SYNC}{assignments(command.values)}set -- {shlex.join(command.argv[1:])}\n{command.script}"
+        )
     return f"umask 022\nexec {shlex.join(command.argv)}"

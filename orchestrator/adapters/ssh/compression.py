@@ -1,8 +1,8 @@
-"""Compression of a stream while it is sent: frame by frame, in threads, and only if compressing is faster than sending.
+"""Compresses a file while it is sent, frame by frame in threads, unless sending it uncompressed is faster.
 
-Each frame is independent, so a transfer can resume at any byte, whoever compressed what came before; `zstd -d` and
-`gzip -d` read consecutive frames as one stream. A frame with only stored bytes is valid too, so the sender need not
-announce whether it compresses, and may change at any frame.
+Each frame is independent, and `zstd -d` and `gzip -d` read consecutive frames as one stream. A transfer can therefore
+resume at any byte, regardless of which sender compressed the earlier bytes. A frame may also hold uncompressed data,
+so the sender can turn compression on or off at any frame without telling the receiver.
 """
 
 from __future__ import annotations
@@ -23,34 +23,38 @@ from orchestrator.core.transfer.relay import Packing
 from orchestrator.ports import PushSource
 
 FRAME_BYTES = 1024 * 1024
+"""How much of the file goes into one frame."""
 LEVEL = 1
-"""The level of both programs: a higher one takes twice the time and saves a hundredth of the bytes, on etcd's data."""
+"""The compression level for zstd and gzip. On etcd's data, a higher level takes twice as long and saves only 1 %."""
 _ZSTD_OPTIONS: dict[int, int] = {
     zstd.CompressionParameter.compression_level: LEVEL,
     zstd.CompressionParameter.checksum_flag: 1,
 }
 BUFFERED_BYTES = 16 * 1024 * 1024
-"""About this much disappears in buffers on the way: only the bytes after it show the link's speed.
-"""
+"""Buffers along the route absorb about this many bytes, so the link's speed is measured only after them."""
 WINDOW_BYTES = 32 * 1024 * 1024
-IDLE, WORTH, TRY_AGAIN = 0.2, 1.25, 16
-"""``IDLE``: the link waits for the compressor if it delays frames for less than this part of the time. ``WORTH``:
-storing must be this many times as fast. ``TRY_AGAIN``: both are measured again after this many windows."""
-_PACKERS = min(os.cpu_count() or 1, 4)
-"""More threads than processors would only compete with the event loop, which would then answer late."""
+"""The throughput is measured over windows of this many uncompressed bytes."""
+IDLE = 0.2
+"""If frames wait for the link for less than this fraction of the time, the compressor is the bottleneck."""
+WORTH = 1.25
+"""Compression stays off only if sending uncompressed frames is this many times as fast."""
+TRY_AGAIN = 16
+"""The throughput with and without compression is compared again after this many windows."""
+_THREAD_COUNT = min(os.cpu_count() or 1, 4)
+"""More threads than CPUs would only compete with the event loop and delay it."""
 _BLOCK_BYTES = 128 * 1024
-_own = threading.local()
+_thread_state = threading.local()
 
 
 class Limit:
-    """A limit in bytes per second for all streams over the laptop's link together; 0 for no limit."""
+    """A limit on the combined bandwidth of all streams that the laptop sends. A rate of 0 means no limit."""
 
     def __init__(self, bytes_per_s: float) -> None:
         self._rate = bytes_per_s
         self._free_at_s = 0.0
 
     async def wait(self, size_bytes: int) -> None:
-        """Wait until that many more bytes may be sent."""
+        """Wait until another ``size_bytes`` bytes may be sent."""
         if not self._rate:
             return
         now_s = time.monotonic()
@@ -60,73 +64,80 @@ class Limit:
 
 @dataclass(slots=True)
 class Pace:
-    """The speed with and without compression.
+    """Measures the throughput of one stream and decides whether to compress its frames.
 
-    Frames are stored uncompressed only if the link waits for the compressor, and if a trial of storing moved more
-    of the file in the same time.
+    Compression is turned off only if the compressor is the bottleneck, and stays off only if a trial without
+    compression sent more of the file in the same time.
+
+    Attributes:
+        skip_compression: Whether the next frames should be sent uncompressed.
+        wire_bytes: The number of bytes sent over the network so far.
     """
 
     stores: bool = False
     wire_bytes: int = 0
     _raw_bytes: int = 0
-    _began_s: float = 0.0
+    _window_start_s: float = 0.0
     _waited_s: float = 0.0
-    _windows: int = 0
-    _packed_rate: float = 0.0
+    _window_count: int = 0
+    _compressed_rate: float = 0.0
 
     def sent(self, wire_bytes: int, raw_bytes: int, waited_s: float, now_s: float) -> None:
-        """Record a sent frame; ``waited_s`` is how long the link has delayed it."""
+        """Record a frame that was sent.
+
+        ``wire_bytes`` and ``raw_bytes`` are the frame's sizes after and before compression. ``waited_s`` is how long
+        the frame waited for the link.
+        """
         self.wire_bytes += wire_bytes
-        if self.wire_bytes < BUFFERED_BYTES or not self._began_s:
-            self._begin(now_s)
+        if self.wire_bytes < BUFFERED_BYTES or not self._window_start_s:
+            self._start_window(now_s)
             return
         self._raw_bytes += raw_bytes
         self._waited_s += waited_s
         if self._raw_bytes >= WINDOW_BYTES:
-            self._judge(
-                self._raw_bytes / max(now_s - self._began_s, 1e-9), self._waited_s / max(now_s - self._began_s, 1e-9)
-            )
-            self._begin(now_s)
+            elapsed_s = max(now_s - self._window_start_s, 1e-9)
+            self._choose_mode(self._raw_bytes / elapsed_s, self._waited_s / elapsed_s)
+            self._start_window(now_s)
 
-    def _begin(self, now_s: float) -> None:
-        self._began_s, self._raw_bytes, self._waited_s = now_s, 0, 0.0
+    def _start_window(self, now_s: float) -> None:
+        self._window_start_s, self._raw_bytes, self._waited_s = now_s, 0, 0.0
 
-    def _judge(self, rate: float, waiting: float) -> None:
-        self._windows += 1
+    def _choose_mode(self, rate: float, wait_fraction: float) -> None:
+        self._window_count += 1
         if self.stores:
-            self.stores = rate > WORTH * self._packed_rate and self._windows % TRY_AGAIN != 0
+            self.stores = rate > WORTH * self._compressed_rate and self._window_count % TRY_AGAIN != 0
         else:
-            self._packed_rate = rate
-            self.stores = waiting < IDLE and self._windows % TRY_AGAIN == 1
+            self._compressed_rate = rate
+            self.stores = wait_fraction < IDLE and self._window_count % TRY_AGAIN == 1
 
 
 async def packed(source: PushSource, offset: int, packing: Packing, pace: Pace) -> AsyncIterator[tuple[bytes, int]]:
-    """Yield the bytes from ``offset`` on, compressed, each piece with the number of bytes that it represents.
+    """Yield the source's bytes from ``offset`` on as pairs of a compressed frame and its uncompressed size.
 
-    As many frames as there are threads are prepared ahead of the one being sent.
+    While one frame is being sent, each thread compresses one of the following frames.
     """
     if packing is Packing.NONE:
         async for chunk in source.chunks(offset):
             yield chunk, len(chunk)
         return
-    pack = _zstd if packing is Packing.ZSTD else _gzip
-    ahead: deque[tuple[asyncio.Future[bytes], int]] = deque()
-    packers = ThreadPoolExecutor(_PACKERS, "packer")
+    encode_frame = _zstd_frame if packing is Packing.ZSTD else _gzip_frame
+    pending: deque[tuple[asyncio.Future[bytes], int]] = deque()
+    threads = ThreadPoolExecutor(_THREAD_COUNT, "packer")
     try:
-        async for frame in _frames(source, offset):
-            made = asyncio.get_running_loop().run_in_executor(packers, pack, frame, not pace.stores)
-            ahead.append((made, len(frame)))
-            if len(ahead) > _PACKERS:
-                made, raw_bytes = ahead.popleft()
-                yield await made, raw_bytes
-        while ahead:
-            made, raw_bytes = ahead.popleft()
-            yield await made, raw_bytes
+        async for frame in _read_frames(source, offset):
+            future = asyncio.get_running_loop().run_in_executor(threads, encode_frame, frame, not pace.stores)
+            pending.append((future, len(frame)))
+            if len(pending) > _THREAD_COUNT:
+                future, raw_bytes = pending.popleft()
+                yield await future, raw_bytes
+        while pending:
+            future, raw_bytes = pending.popleft()
+            yield await future, raw_bytes
     finally:
-        packers.shutdown(wait=False, cancel_futures=True)
+        threads.shutdown(wait=False, cancel_futures=True)
 
 
-async def _frames(source: PushSource, offset: int) -> AsyncIterator[bytes]:
+async def _read_frames(source: PushSource, offset: int) -> AsyncIterator[bytes]:
     parts: list[bytes] = []
     size_bytes = 0
     async for chunk in source.chunks(offset):
@@ -139,25 +150,25 @@ async def _frames(source: PushSource, offset: int) -> AsyncIterator[bytes]:
         yield b"".join(parts)
 
 
-def _zstd(frame: bytes, packs: bool) -> bytes:
-    if not packs:
-        return _stored(frame)
-    if not hasattr(_own, "compressor"):  # creating one per frame takes two thirds more time
-        _own.compressor = zstd.ZstdCompressor(options=_ZSTD_OPTIONS)
-    made: bytes = _own.compressor.compress(frame, zstd.ZstdCompressor.FLUSH_FRAME)
-    return made
+def _zstd_frame(frame: bytes, compress: bool) -> bytes:
+    if not compress:
+        return _uncompressed_zstd_frame(frame)
+    if not hasattr(_thread_state, "compressor"):  # a new compressor for each frame would take two thirds longer
+        _thread_state.compressor = zstd.ZstdCompressor(options=_ZSTD_OPTIONS)
+    compressed: bytes = _thread_state.compressor.compress(frame, zstd.ZstdCompressor.FLUSH_FRAME)
+    return compressed
 
 
-def _stored(frame: bytes) -> bytes:
-    """Return a zstd frame of raw blocks (RFC 8878, 3.1.1: single segment, its size in four bytes, no checksum)."""
-    made = [struct.pack("<IBI", 0xFD2FB528, 0b1010_0000, len(frame))]
+def _uncompressed_zstd_frame(frame: bytes) -> bytes:
+    """Return a zstd frame of raw blocks (RFC 8878, 3.1.1: single segment, four-byte content size, no checksum)."""
+    parts = [struct.pack("<IBI", 0xFD2FB528, 0b1010_0000, len(frame))]
     for start in range(0, len(frame), _BLOCK_BYTES):
         block = frame[start : start + _BLOCK_BYTES]
         is_last = start + len(block) == len(frame)
-        made += [(len(block) << 3 | is_last).to_bytes(3, "little"), block]
-    return b"".join(made)
+        parts += [(len(block) << 3 | is_last).to_bytes(3, "little"), block]
+    return b"".join(parts)
 
 
-def _gzip(frame: bytes, packs: bool) -> bytes:
-    pack = zlib.compressobj(LEVEL if packs else 0, zlib.DEFLATED, 16 + zlib.MAX_WBITS)
-    return pack.compress(frame) + pack.flush()
+def _gzip_frame(frame: bytes, compress: bool) -> bytes:
+    compressor = zlib.compressobj(LEVEL if compress else 0, zlib.DEFLATED, 16 + zlib.MAX_WBITS)
+    return compressor.compress(frame) + compressor.flush()

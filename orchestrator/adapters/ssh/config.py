@@ -1,7 +1,8 @@
-"""The settings of an ssh_config, and a parser for laptops where `ssh -G` cannot supply them (see openssh.py).
+"""Builds a host's ssh_config settings, and parses the files itself where `ssh -G` cannot be used (see openssh.py).
 
-asyncssh refuses a whole file for one line that OpenSSH accepts: a comment after a value, an apostrophe in a comment, a
-time such as `1m`, a condition that needs more of the laptop. Such a line must not keep an operator from the hosts.
+asyncssh rejects a whole file because of one line that OpenSSH accepts. Examples are a comment after a value, an
+apostrophe in a comment, a time such as `1m`, and a `Match` condition that asyncssh cannot evaluate on this laptop.
+Such a line must not lock the operator out of the hosts, so this module makes asyncssh's parser more lenient.
 """
 
 from __future__ import annotations
@@ -25,22 +26,22 @@ from orchestrator.adapters.text_decoding import read_lines
 
 log = logging.getLogger(__name__)
 
-_NEEDED = frozenset(
+_ESSENTIAL_OPTIONS = frozenset(
     (
         *("CertificateFile", "Ciphers", "GlobalKnownHostsFile", "HostKeyAlgorithms", "HostKeyAlias", "Hostname"),
         *("IdentityAgent", "IdentityFile", "Include", "KexAlgorithms", "MACs", "Port", "ProxyJump", "User"),
         "UserKnownHostsFile",
     )
 )
-"""Options that decide which host is reached, and how: if one of them cannot be read, that is an error."""
+"""The options that decide which host is reached, and how. It is an error if one of them cannot be parsed."""
 
 _WORDS = re.compile(r"""(\s*(?!\#)("(\\.|[^"\\])*"|'(\\.|[^'\\])*'|\\.|[^\s"'\\])+)*""", re.VERBOSE)
-"""The words of a line, up to a comment or to a quote without an end."""
+"""Matches the words of a line, up to a comment or an unterminated quote."""
 
-_TIMES = frozenset(("ConnectTimeout", "ServerAliveInterval"))
+_TIME_OPTIONS = frozenset(("ConnectTimeout", "ServerAliveInterval"))
 _UNIT_S = {"": 1, "s": 1, "m": 60, "h": 3600, "d": 86400, "w": 604800}
 
-_PATHS = ("CertificateFile", "IdentityAgent", "IdentityFile", "UserKnownHostsFile")
+_PATH_OPTIONS = ("CertificateFile", "IdentityAgent", "IdentityFile", "UserKnownHostsFile")
 _SHELL_SYNTAX = re.compile(r"""[\s'"`$;&<>|(){}]|^-|\\$""")
 
 _Handler = Callable[[Any, str, list[str]], None]
@@ -49,75 +50,84 @@ _Handler = Callable[[Any, str, list[str]], None]
 def read_config(
     files: Sequence[str], address: str, user: str | None = None, port: int | None = None
 ) -> SSHClientConfig:
-    """Read these files for one host. Raises ConfigParseError, which names the line, or OSError."""
+    """Read the settings for one host from the given ssh_config files.
+
+    Raises ConfigParseError, which names the line, or OSError.
+    """
     login = getpass.getuser(), user or (), address, port or ()
     settings = cast(_Config, _Config.load(None, files, False, False, False, *login))
     if SSHClientConfig.has_match_final(settings):  # ssh_config(5), Match: a second pass adds what is still unset
-        # Skip HostKeyAlgorithms there: a system's crypto policy would put other kinds before the known host key.
+        # Ignore HostKeyAlgorithms in that pass: a system's crypto policy would rank other types above the known key's.
         settings._options.setdefault("HostKeyAlgorithms", ())
         settings = cast(_Config, _Config.load(settings, files, False, False, True, *login))
-    settings.complete()
+    settings.finalize()
     return settings
 
 
 def from_words(address: str, options: Iterable[tuple[str, list[str]]]) -> SSHClientConfig:
-    """Return the settings for one host from options, in lower case, and their arguments. Raises ConfigParseError."""
+    """Build the settings for one host from pairs of a lower-case option name and its arguments.
+
+    Raises ConfigParseError.
+    """
     settings = cast(_Config, _Config.load(None, (), False, False, False, getpass.getuser(), (), address, ()))
     for name, words in options:
         option, handler = settings._handlers[name]
-        if name == "hostname":  # it is expanded already, and the zone of an IPv6 address looks like a token
+        if name == "hostname":  # already expanded; the `%zone` of an IPv6 address would be mistaken for a token
             settings._options[option] = words[0]
         else:
             handler(settings, option, words)
-    settings.complete()
+    settings.finalize()
     return settings
 
 
-def _as_openssh(option: str, handler: _Handler) -> _Handler:
-    """Make a handler that reads one line as OpenSSH does."""
+def _lenient_handler(option: str, handler: _Handler) -> _Handler:
+    """Wrap asyncssh's handler for an option, so that it accepts the lines that OpenSSH accepts."""
 
     def read(config: SSHConfig, _: str, words: list[str]) -> None:
         words[:] = takewhile(lambda word: not word.startswith("#"), words)
-        if option in _TIMES:
-            words[:] = [_seconds(word) for word in words]
+        if option in _TIME_OPTIONS:
+            words[:] = [_time_to_seconds(word) for word in words]
         try:
             handler(config, option, words)
         except (ConfigParseError, IndexError) as error:
-            if option in _NEEDED:
+            if option in _ESSENTIAL_OPTIONS:
                 raise
             log.warning("ssh_config: skipped a line: %s", error)
             if option == "Match":
-                config._matching = False  # as asyncssh itself does for a condition that does not hold
-        if option not in _NEEDED:
+                config._matching = False  # asyncssh does the same when a condition is false
+        if option not in _ESSENTIAL_OPTIONS:
             words.clear()
 
     return read
 
 
-def _seconds(time: str) -> str:
-    """Turn a time such as `1h30m` into seconds (sshd_config(5), "Time Formats")."""
+def _time_to_seconds(time: str) -> str:
+    """Convert a time such as `1h30m` to seconds (sshd_config(5), "Time Formats"); return other text unchanged."""
     parts = re.findall(r"(\d+)([smhdw]?)", time.lower())
-    whole = "".join(f"{number}{unit}" for number, unit in parts) == time.lower()
-    return str(sum(int(number) * _UNIT_S[unit] for number, unit in parts)) if parts and whole else time
+    is_valid = "".join(f"{number}{unit}" for number, unit in parts) == time.lower()
+    return str(sum(int(number) * _UNIT_S[unit] for number, unit in parts)) if parts and is_valid else time
 
 
-def _splittable(line: str) -> str:
-    """Return a line without its comment, or nothing if it cannot be split into words and is not needed."""
+def _sanitize_line(line: str) -> str:
+    """Remove the comment from a line, so that asyncssh can split the line into words.
+
+    A line with an unterminated quote is dropped, unless it starts a block or sets an essential option.
+    """
     words = _WORDS.match(line)
-    assert words  # it matches an empty line, too
+    assert words  # the pattern also matches the empty string
     rest = line[words.end() :].strip()
     if not rest or rest.startswith("#"):
         return words[0]
     option = re.split(r"[\s=]", line.strip(), maxsplit=1)[0].lower()
-    return line if option in {"host", "match", *map(str.lower, _NEEDED)} else ""
+    return line if option in {"host", "match", *map(str.lower, _ESSENTIAL_OPTIONS)} else ""
 
 
 def _expand(option: str, text: str, tokens: dict[str, str]) -> str:
-    """Replace tokens such as `%h`, and `${VARIABLE}` in paths. Raises ConfigParseError."""
+    """Expand tokens such as `%h`, and also `${VARIABLE}` if the option is a path. Raises ConfigParseError."""
 
     def replace(match: re.Match[str]) -> str:
         if match["variable"]:
-            return os.environ.get(match["variable"], match[0]) if option in _PATHS else match[0]
+            return os.environ.get(match["variable"], match[0]) if option in _PATH_OPTIONS else match[0]
         value = tokens.get(match["token"], match[0])
         if option == "ProxyCommand" and _SHELL_SYNTAX.search(value):
             raise ConfigParseError(f"ProxyCommand: {match[0]} is {value!r}, which a shell would interpret")
@@ -127,8 +137,8 @@ def _expand(option: str, text: str, tokens: dict[str, str]) -> str:
 
 
 @dataclass(frozen=True)
-class _Copy:
-    """A file with splittable lines. In messages it has the name of the operator's file."""
+class _SanitizedCopy:
+    """The path of a sanitized copy of an ssh_config file. Error messages show the path of the original."""
 
     copy: str
     path: Path
@@ -141,8 +151,10 @@ class _Copy:
 
 
 class _Config(SSHClientConfig):
-    _handlers = {  # noqa: RUF012 - asyncssh declares it so
-        name: (option, _as_openssh(option, handler))
+    """asyncssh's ssh_config parser, adjusted to behave like OpenSSH's."""
+
+    _handlers = {  # noqa: RUF012 - the base class declares this attribute
+        name: (option, _lenient_handler(option, handler))
         for name, (option, handler) in (
             *SSHClientConfig._handlers.items(),
             ("proxyusefdpass", ("ProxyUseFdpass", SSHConfig._set_bool)),
@@ -152,19 +164,19 @@ class _Config(SSHClientConfig):
     _percent_expand = set()  # noqa: RUF012 - asyncssh would expand after each included file, before the host is known
 
     def has_match_final(self) -> bool:
-        """Keep asyncssh from a final pass of its own, with its own parser."""
+        """Return False, so that asyncssh does not run a `Match final` pass with its own parser."""
         return False
 
-    def complete(self) -> None:
-        """Apply the rules that hold once all lines are read. Raises ConfigParseError."""
+    def finalize(self) -> None:
+        """Drop unusable options and expand tokens, after all lines have been read. Raises ConfigParseError."""
         options = self._options
-        options.pop("PKCS11Provider", None)  # its PIN cannot be asked for; the token's keys work through an agent
+        options.pop("PKCS11Provider", None)  # we cannot prompt for a PIN; a hardware token works through an ssh-agent
         for option in ("ForwardAgent", "RemoteCommand"):
             options.pop(option, None)
         for later in [option for option in options if option in {"ProxyCommand", "ProxyJump"}][1:]:
-            del options[later]  # ssh_config(5): whichever comes first wins, also if it is `none`
+            del options[later]  # ssh_config(5): whichever comes first wins, even if its value is `none`
         tokens = self._host_tokens()
-        for option in ("ProxyCommand", "ProxyJump", *_PATHS):
+        for option in ("ProxyCommand", "ProxyJump", *_PATH_OPTIONS):
             value = options.get(option)
             if isinstance(value, list):
                 options[option] = [_expand(option, item, tokens) for item in value]
@@ -172,7 +184,7 @@ class _Config(SSHClientConfig):
                 options[option] = _expand(option, value.lstrip("= \t"), tokens)
 
     def _host_tokens(self) -> dict[str, str]:
-        """Return the values of ssh_config(5), TOKENS."""
+        """Return the value of each `%` token (ssh_config(5), TOKENS)."""
         options, laptop = self._options, socket.gethostname()
         tokens = {
             "%": "%",
@@ -192,9 +204,9 @@ class _Config(SSHClientConfig):
         return tokens | {"C": hashlib.sha1(os.fsencode(connection), usedforsecurity=False).hexdigest()}
 
     def parse(self, path: Path) -> None:
-        """Parse a file, or one that it includes."""
+        """Parse a sanitized copy of a file. asyncssh also calls this method for each included file."""
         lines = read_lines(path)
         with tempfile.NamedTemporaryFile("w", encoding="utf-8", prefix="orchestrator-") as file:
-            file.write("\n".join(map(_splittable, lines)))
+            file.write("\n".join(map(_sanitize_line, lines)))
             file.flush()
-            super().parse(cast(Path, _Copy(file.name, path)))
+            super().parse(cast(Path, _SanitizedCopy(file.name, path)))

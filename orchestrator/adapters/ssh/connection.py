@@ -1,4 +1,4 @@
-"""One SSH connection: opened when needed, reopened when broken, shared by all hosts on that route."""
+"""One SSH connection, which is opened on demand, reopened when it breaks, and shared by all hosts that use it."""
 
 from __future__ import annotations
 
@@ -31,17 +31,22 @@ from orchestrator.core.timeouts import BEAT_S, CONNECT_S, GOODBYE_S, JOIN_S, STA
 log = logging.getLogger(__name__)
 
 _CIPHERS = "^aes256-gcm@openssh.com,aes128-gcm@openssh.com"
-"""AES-GCM before the other defaults: it takes one call of OpenSSL per packet, where asyncssh's ChaCha20, otherwise
-first, takes four. On an idle machine, sending a GiB costs 3.2 s of CPU instead of 7.6, and sshd 1.5 s instead of
-3.6."""
+"""Prefer AES-GCM to the other default ciphers.
+
+AES-GCM takes one OpenSSL call per packet, while ChaCha20, asyncssh's first choice, takes four. On an idle machine,
+sending 1 GiB costs the laptop 3.2 s of CPU time instead of 7.6 s, and sshd 1.5 s instead of 3.6 s.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class Timeouts:
-    """How long to wait for a host, in seconds.
+    """How long to wait for a host. All times are in seconds.
 
-    ``unanswered_s`` bounds the attempts to reconnect to a host that has answered before; ``join_s`` is how long one
-    request for the end of an act may stay open; ``stalled_s`` how long one piece of a file may take.
+    Attributes:
+        reconnect_s: How long to keep trying to reconnect to a host that was reachable before.
+        join_s: How long a single call waits for a running action to finish before the call is repeated.
+        stall_s: How long the transfer of one chunk of a file may take.
+        factor: The multiplier for the timeouts of commands, set by `--host-timeout`.
     """
 
     connect_timeout_s: float = CONNECT_S
@@ -55,7 +60,10 @@ class Timeouts:
 
     @classmethod
     def longer_by(cls, factor: float) -> Timeouts:
-        """Return the limits for slow hosts. The factor also applies to the limit of every command."""
+        """Return the default timeouts multiplied by ``factor``, for slow hosts.
+
+        The factor also applies to the timeout of every command.
+        """
         return cls(
             connect_timeout_s=factor * CONNECT_S,
             unanswered_s=factor * UNANSWERED_S,
@@ -66,7 +74,10 @@ class Timeouts:
 
 
 class NoAnswerError(Exception):
-    """A host gave no answer. It never leaves the adapter: each verb turns it into a value."""
+    """A command could not be run on a host, or its output did not arrive.
+
+    This error never leaves the SSH adapter: the methods that implement the ports convert it to a return value.
+    """
 
     def __init__(self, failure: Failure, detail: str) -> None:
         super().__init__(detail)
@@ -74,16 +85,23 @@ class NoAnswerError(Exception):
         self.detail = detail
 
     def output(self) -> Output:
+        """Return this failure as the output of a command that has no exit code."""
         return Output(None, failure=self.failure, detail=self.detail)
 
 
 def is_worth_retrying(error: BaseException) -> bool:
-    """Return whether a retry can help: a broken network can recover, a refused login cannot."""
+    """Return whether a retry can help. A broken network may recover, but a refused login stays refused."""
     return isinstance(error, NoAnswerError) and error.failure is Failure.UNREACHABLE
 
 
 class Connection:
-    """The connection to one endpoint, through the line to its bastion."""
+    """The connection to one endpoint. ``via`` is the connection to the endpoint's bastion, if it has one.
+
+    Attributes:
+        host_key: The fingerprint of the host key, if the key is trusted or no key is known for the host yet.
+        public_key: The trusted host key in known_hosts format, after a successful login.
+        login: The name of the user who is logged in.
+    """
 
     def __init__(self, endpoint: Endpoint, via: Connection | None, patience: Timeouts) -> None:
         self.endpoint = endpoint
@@ -91,36 +109,36 @@ class Connection:
         self.public_key = ""
         self.login = ""
         self._via = via
-        self._patience = patience
+        self._timeouts = patience
         self._lock = asyncio.Lock()
         self._connection: asyncssh.SSHClientConnection | None = None
         self._proxy: Proxy | None = None
 
     async def open(self) -> None:
-        """Connect for the first time, with a few attempts. Raises NoAnswerError."""
-        await self._retrying(stop_after_attempt(self._patience.connect_tries))(self.connection)
+        """Connect for the first time, and retry a few times if the host is unreachable. Raises SshError."""
+        await self._retrying(stop_after_attempt(self._timeouts.connect_tries))(self.connection)
 
     async def reopen(self) -> None:
-        """Reconnect to a host that has answered before, within our patience. Raises NoAnswerError."""
-        await self._retrying(stop_after_delay(self._patience.unanswered_s))(self.connection)
+        """Reconnect to a host that was reachable before, and retry for up to ``reconnect_s``. Raises SshError."""
+        await self._retrying(stop_after_delay(self._timeouts.unanswered_s))(self.connection)
 
     def _retrying(self, stop: StopBaseT) -> AsyncRetrying:
         wait = wait_random_exponential(0.2, max=3)
         return AsyncRetrying(stop=stop, wait=wait, retry=retry_if_exception(is_worth_retrying), reraise=True)
 
     def another(self) -> Connection:
-        """Return a line beside this one, for a host that allows few sessions on one connection."""
-        return Connection(self.endpoint, self._via, self._patience)
+        """Return a new, unopened connection to the same endpoint, for a host that limits sessions per connection."""
+        return Connection(self.endpoint, self._via, self._timeouts)
 
     async def connection(self) -> asyncssh.SSHClientConnection:
-        """Return the live connection, with one attempt to open it if there is none. Raises NoAnswerError."""
+        """Return the open asyncssh connection. If there is none, try once to open it. Raises SshError."""
         async with self._lock:
             if self._connection is None or self._connection.is_closed():
                 self._connection = await self._connect()
             return self._connection
 
     def abort(self) -> None:
-        """Drop a connection that does not answer, without closing it properly."""
+        """Drop an unresponsive connection without waiting for the host."""
         if self._connection is not None:
             self._connection.abort()
             self._connection = None
@@ -132,6 +150,7 @@ class Connection:
             self._proxy = None
 
     async def close(self) -> None:
+        """Close the connection, or abort it if the host does not confirm in time, and stop its ProxyCommand."""
         if self._connection is not None:
             connection, self._connection = self._connection, None
             proxy, self._proxy = self._proxy, None
@@ -157,14 +176,14 @@ class Connection:
                     on_failure.callback(proxy.stop)
                 connection = await self._login(check, tunnel, proxy)
             except (asyncssh.Error, OSError, ValueError) as error:
-                failure, why = _reason(error, check)
+                failure, reason = _reason(error, check)
                 if check.is_new:
                     self.host_key = fingerprint(check.shown) if check.shown else ""
                 if failure is Failure.LOGIN:
-                    why += _locked_keys(self.endpoint)
+                    reason += _key_problem_hint(self.endpoint)
                 if failure is Failure.UNREACHABLE and proxy:
-                    why = await proxy.explain(why)
-                raise NoAnswerError(failure, f"{self.endpoint.name} ({self.endpoint}): {why}") from error
+                    reason = await proxy.explain(reason)
+                raise NoAnswerError(failure, f"{self.endpoint.name} ({self.endpoint}): {reason}") from error
             on_failure.pop_all()
         self._proxy = proxy
         self.login = connection.get_extra_info("username", "")
@@ -176,11 +195,11 @@ class Connection:
     async def _login(
         self, check: HostKeyCheck, tunnel: asyncssh.SSHClientConnection | None, proxy: Proxy | None
     ) -> asyncssh.SSHClientConnection:
-        endpoint, patience = self.endpoint, self._patience
+        endpoint, timeouts = self.endpoint, self._timeouts
         settings = asyncssh.SSHClientConnectionOptions(config=None, client_keys=None)
         settings.config = endpoint.settings or settings.config
-        # ConnectTimeout only extends the limit: to OpenSSH it covers less than the whole login.
-        timeout_s = max(patience.connect_timeout_s, endpoint.connect_timeout_s)
+        # ConnectTimeout can only extend our timeout, because in OpenSSH it covers only a part of the login.
+        timeout_s = max(timeouts.connect_timeout_s, endpoint.connect_timeout_s)
         async with asyncio.timeout(2 * timeout_s), contextlib.AsyncExitStack() as stack:
             sock = None
             if proxy:
@@ -212,13 +231,16 @@ class Connection:
                 command=None,
                 connect_timeout=timeout_s,
                 login_timeout=timeout_s,
-                keepalive_interval=patience.keepalive_s,
+                keepalive_interval=timeouts.keepalive_s,
                 keepalive_count_max=3,
             )
 
 
 def _reason(error: Exception, check: HostKeyCheck) -> tuple[Failure, str]:
-    """Return why the login failed, most specific first: asyncssh's errors overlap."""
+    """Return the kind of failure and a message for a failed login.
+
+    asyncssh's error classes overlap, so the most specific cases are tested first.
+    """
     text = str(error) or type(error).__name__
     if isinstance(error, asyncssh.HostKeyNotVerifiable) and "key is revoked" in text:
         return Failure.HOST_KEY, "host key revoked: a known_hosts file marks the key, or its CA, as @revoked"
@@ -235,20 +257,23 @@ def _reason(error: Exception, check: HostKeyCheck) -> tuple[Failure, str]:
     if isinstance(error, OSError) and error.filename:
         return Failure.LOGIN, f"cannot read a key or its configuration: {text}"
     if isinstance(error, TimeoutError):
-        return Failure.UNREACHABLE, "no answer in time"
-    return Failure.UNREACHABLE, _network_error(error) or text
+        return Failure.UNREACHABLE, "no response in time"
+    return Failure.UNREACHABLE, _describe_network_error(error) or text
 
 
-def _network_error(error: Exception) -> str:
-    """Return `no route to host` and the like; asyncio buries it in "[Errno 113] Connect call failed (...)"."""
+def _describe_network_error(error: Exception) -> str:
+    """Return a message such as `no route to host`, where asyncio has only "[Errno 113] Connect call failed (...)"."""
     if isinstance(error, socket.gaierror):
         return f"cannot resolve the address: {error.strerror}"
-    numbers = dict.fromkeys(re.findall(r"\[Errno (\d+)\]", str(error)))  # one for each address of the name
+    numbers = dict.fromkeys(re.findall(r"\[Errno (\d+)\]", str(error)))  # one per address that the name resolves to
     return ", ".join(os.strerror(int(number)).lower() for number in numbers)
 
 
-def _locked_keys(endpoint: Endpoint) -> str:
-    """Return the most likely cause of a refused login: a key with a passphrase that is in no agent."""
+def _key_problem_hint(endpoint: Endpoint) -> str:
+    """Return a hint to append to a refused login, or an empty string if no key file has a problem.
+
+    The most likely cause is a key that has a passphrase and is not in the ssh-agent.
+    """
     files = [Path(key) for key in endpoint.keys] or sorted(Path("~/.ssh").expanduser().glob("id_*"))
     for file in files:
         if file.suffix == ".pub":

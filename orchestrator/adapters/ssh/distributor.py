@@ -1,4 +1,4 @@
-"""Implements ``ports.Carrier`` over SSH: asks each host what it has of a file, and carries the file along chains."""
+"""Copies a file to several hosts over SSH: finds out how much of it each host has, and sends the rest along chains."""
 
 from __future__ import annotations
 
@@ -19,40 +19,53 @@ from orchestrator.ports import HostReadError, TransferJob, TransferObserver
 
 @dataclass(slots=True)
 class SshCarrier:
-    """Implements ``ports.Carrier``. ``ends`` has every open host, once it is settled."""
+    """The SSH implementation of ``ports.FileDistributor``.
+
+    Attributes:
+        hosts: For each connected host, a function that returns its ``RelayHost``. Call it only after the host has been
+            settled, which binds the host to a run.
+        relay: The links between the masters, and the compression to use.
+        limit: The limit on the laptop's upload bandwidth.
+    """
 
     ends: Mapping[str, Callable[[], End]]
     relay: Relay
     limit: Limit
-    _tries: itertools.count[int] = field(default_factory=itertools.count)
-    _parts: dict[str, str] = field(default_factory=dict)
+    _try_numbers: itertools.count[int] = field(default_factory=itertools.count)
+    _part_paths: dict[str, str] = field(default_factory=dict)
 
     def is_connected(self, host: str) -> bool:
+        """Return whether there is a connection to the host."""
         return host in self.ends
 
     async def received_bytes(self, host: str, load: TransferJob) -> int | ActionOutcome:
-        """Take over the part of an older try under a new name, as in a push to one host."""
-        end, path = self.ends[host](), load.paths[host]
-        part = self._parts[host] = f"{path}.part.{load.attempt}.{next(self._tries)}"
+        """Return the number of verified bytes that the host already has, or an outcome if there is nothing to send.
+
+        As in a push to a single host, the partial file of an earlier try is taken over under a new name.
+        """
+        relay_host, path = self.ends[host](), load.paths[host]
+        part_path = self._part_paths[host] = f"{path}.part.{load.attempt}.{next(self._try_numbers)}"
         try:
-            target = Target(end.state, end.run, load.attempt, path, load.sha256)
-            have = await ask_host(end.shell, end.functions, "part", target, part)
-            if isinstance(have, Part) and have.sha256 == load.sha256:  # cut between the last byte and the rename
-                have = await ask_host(end.shell, end.functions, "finish", target, part)
-            return have if isinstance(have, ActionOutcome) else await _offset(load, have)
+            target = Target(relay_host.state, relay_host.run, load.attempt, path, load.sha256)
+            status = await ask_host(relay_host.shell, relay_host.functions, "part", target, part_path)
+            if isinstance(status, Part) and status.sha256 == load.sha256:
+                # The earlier try was interrupted between the last byte and the rename.
+                status = await ask_host(relay_host.shell, relay_host.functions, "finish", target, part_path)
+            return status if isinstance(status, ActionOutcome) else await _resume_offset(load, status)
         except NoAnswerError as error:
             return ActionOutcome(ActionResult.LOST, detail=error.detail)
         except HostReadError as error:
             return ActionOutcome(ActionResult.FAILED, detail=str(error))
 
     async def distribute(self, chain: Chain, load: TransferJob, witness: TransferObserver) -> None:
-        name = f"{load.attempt}-{next(self._tries)}"
-        await Carry(self.ends, self.relay, self.limit, self._parts, chain, load, witness, name).run()
+        """Send the file along one chain, and return when no more data flows."""
+        name = f"{load.attempt}-{next(self._try_numbers)}"
+        await Carry(self.ends, self.relay, self.limit, self._part_paths, chain, load, witness, name).run()
 
 
-async def _offset(load: TransferJob, part: Part) -> int | ActionOutcome:
-    """Return the offset to resume from. Raises HostError."""
-    offset = await verified(load.source, part)
-    if offset == load.source.size_bytes:  # complete, but not the file that the plan was made from
+async def _resume_offset(job: TransferJob, part: Part) -> int | ActionOutcome:
+    """Return the offset to resume from, or a failure if the host has a whole but wrong file. Raises HostReadError."""
+    offset = await verified(job.source, part)
+    if offset == job.source.size_bytes:  # complete, but not the file that the plan was made from
         return ActionOutcome(ActionResult.FAILED, detail=f"the file that arrived has sha256 {part.sha256}")
     return offset

@@ -1,7 +1,7 @@
-"""The keys and certificates that a login offers, in order.
+"""Chooses the keys and certificates to offer during a login, and their order.
 
-sshd allows six offers by default, so named keys come before the agent's others. asyncssh alone offers the agent's keys
-first, and pairs no certificate file with them.
+By default sshd allows only six offers, so keys that the configuration names come before the ssh-agent's other keys.
+asyncssh on its own would offer the agent's keys first, and would not pair them with certificate files.
 """
 
 from __future__ import annotations
@@ -28,7 +28,10 @@ _DEFAULT_FILES = ("id_ed25519", "id_ecdsa", "id_rsa", "id_ed25519_sk", "id_ecdsa
 
 @dataclass(frozen=True, slots=True)
 class _Identity:
-    """A key file. ``private`` is None if only an agent can sign: for a public key, or a key with a passphrase."""
+    """The key in one key file.
+
+    ``private`` is None if only an ssh-agent can sign, because the file is a public key or has a passphrase.
+    """
 
     public_data: bytes
     private: SSHKey | None
@@ -36,46 +39,54 @@ class _Identity:
 
 @contextlib.asynccontextmanager
 async def offered_keys(endpoint: Endpoint) -> AsyncIterator[list[SSHKeyPair]]:
-    """Yield the keys to offer, and keep the agent open to sign with them. Raises OSError for a missing key file."""
-    identities, certificates = _read_files(endpoint)
+    """Yield the keys to offer, and keep the connection to the ssh-agent open so that it can sign with them.
+
+    Raises OSError if the key file that the inventory names cannot be read.
+    """
+    identities, certificates = _read_key_files(endpoint)
     agent = asyncssh.SSHAgentClient(endpoint.agent) if endpoint.agent else None
     try:
-        held: Sequence[SSHKeyPair] = ()
+        agent_keys: Sequence[SSHKeyPair] = ()
         if agent:
             try:
-                held = await agent.get_keys()
+                agent_keys = await agent.get_keys()
             except (ValueError, OSError) as error:
-                log.info("the ssh-agent at %s does not answer: %s", endpoint.agent, error)
-        yield _order(endpoint, identities, certificates, held)
+                log.info("the ssh-agent at %s does not respond: %s", endpoint.agent, error)
+        yield _order_offers(endpoint, identities, certificates, agent_keys)
     finally:
         if agent:
             agent.close()
             await asyncio.sleep(0)  # lets the transport close its socket
 
 
-def _order(
+def _order_offers(
     endpoint: Endpoint,
     identities: Sequence[_Identity],
     certificates: Sequence[SSHCertificate],
-    held: Sequence[SSHKeyPair],
+    agent_keys: Sequence[SSHKeyPair],
 ) -> list[SSHKeyPair]:
-    """Return each key once, after its certificates. The agent signs for all keys that it holds."""
+    """Return each key once, preceded by its certificates. If the ssh-agent holds a key, the agent signs with it."""
     private = {identity.public_data: identity.private for identity in identities if identity.private}
     from_files = [identity.public_data for identity in identities]
     certified = [certificate.key.public_data for certificate in certificates]
-    in_agent = [] if endpoint.identities_only else [_plain_key(pair) for pair in held]
+    in_agent = [] if endpoint.identities_only else [_plain_key(pair) for pair in agent_keys]
     order = [*from_files, *certified, *in_agent] if endpoint.keys else [*certified, *in_agent, *from_files]
     offers: dict[bytes, SSHKeyPair] = {}
     for key in dict.fromkeys(order):
-        own = [certificate for certificate in certificates if certificate.key.public_data == key]
-        pairs = [*_from_agent(key, own, held), *_from_file(private.get(key), own)]
+        key_certificates = [certificate for certificate in certificates if certificate.key.public_data == key]
+        pairs = [
+            *_offers_from_agent(key, key_certificates, agent_keys),
+            *_offers_from_file(private.get(key), key_certificates),
+        ]
         for pair in sorted(pairs, key=lambda pair: not pair.has_cert):
             offers.setdefault(pair.public_data, pair)
     return list(offers.values())
 
 
-def _from_agent(key: bytes, certificates: Sequence[SSHCertificate], held: Sequence[SSHKeyPair]) -> Iterator[SSHKeyPair]:
-    for pair in held:
+def _offers_from_agent(
+    key: bytes, certificates: Sequence[SSHCertificate], agent_keys: Sequence[SSHKeyPair]
+) -> Iterator[SSHKeyPair]:
+    for pair in agent_keys:
         if pair.public_data == key:
             for certificate in certificates:
                 certified = copy.copy(pair)
@@ -85,37 +96,44 @@ def _from_agent(key: bytes, certificates: Sequence[SSHCertificate], held: Sequen
             yield pair
 
 
-def _from_file(key: SSHKey | None, certificates: Sequence[SSHCertificate]) -> Sequence[SSHKeyPair]:
+def _offers_from_file(key: SSHKey | None, certificates: Sequence[SSHCertificate]) -> Sequence[SSHKeyPair]:
     if key is None:
         return ()
     return asyncssh.load_keypairs([*((key, certificate) for certificate in certificates), key])
 
 
 def _plain_key(pair: SSHKeyPair) -> bytes:
-    """Return the public key of an agent's entry, which may be a certificate."""
+    """Return the public key of an ssh-agent entry. If the entry is a certificate, return the key that it certifies."""
     if pair.has_cert:
         with contextlib.suppress(ValueError):
             return decode_ssh_certificate(pair.public_data).key.public_data
     return pair.public_data
 
 
-def _read_files(endpoint: Endpoint) -> tuple[list[_Identity], list[SSHCertificate]]:
-    """Read the files for each login, because short-lived certificates are renewed during a run."""
+def _read_key_files(endpoint: Endpoint) -> tuple[list[_Identity], list[SSHCertificate]]:
+    """Read the endpoint's key files and certificate files.
+
+    They are read again for each login, because short-lived certificates may be renewed during a run.
+    """
     files = endpoint.keys or tuple(str(Path("~/.ssh", name).expanduser()) for name in _DEFAULT_FILES)
     identities = []
     for file in files:
-        content = Path(file).read_bytes() if file == endpoint.required_key else _content(file)
-        if identity := _identity(content, _content(f"{file}.pub")):
+        content = Path(file).read_bytes() if file == endpoint.required_key else _read_or_empty(file)
+        if identity := _parse_identity(content, _read_or_empty(f"{file}.pub")):
             identities.append(identity)
-    beside = (f"{file.removesuffix('.pub')}-cert.pub" for file in files)
+    adjacent_certificates = (f"{file.removesuffix('.pub')}-cert.pub" for file in files)
     certificates = []
-    for file in (*endpoint.certificates, *beside, *(file for file in files if file.endswith("-cert.pub"))):
+    for file in (
+        *endpoint.certificates,
+        *adjacent_certificates,
+        *(file for file in files if file.endswith("-cert.pub")),
+    ):
         with contextlib.suppress(ValueError):
-            certificates.append(asyncssh.import_certificate(_without_comment(_content(file))))
+            certificates.append(asyncssh.import_certificate(_without_comment(_read_or_empty(file))))
     return identities, certificates
 
 
-def _content(file: str) -> bytes:
+def _read_or_empty(file: str) -> bytes:
     try:
         return Path(file).read_bytes()
     except OSError:
@@ -123,13 +141,16 @@ def _content(file: str) -> bytes:
 
 
 def _without_comment(content: bytes) -> bytes:
-    """Cut a public key's line after the key: asyncssh rejects some comments."""
+    """Remove the comment from a public key line, because asyncssh rejects some comments."""
     return content if content.lstrip().startswith(b"-") else b" ".join(content.split()[:2])
 
 
 @lru_cache(maxsize=64)
-def _identity(content: bytes, public: bytes) -> _Identity | None:
-    """Parse a key file, cached: validating an RSA key for each host costs more than the login."""
+def _parse_identity(content: bytes, public: bytes) -> _Identity | None:
+    """Parse a key file, and fall back to its `.pub` file, whose content is ``public``.
+
+    The result is cached, because validating an RSA key takes longer than a login.
+    """
     with contextlib.suppress(ValueError):
         key = asyncssh.import_private_key(content)
         return _Identity(key.public_data, key)

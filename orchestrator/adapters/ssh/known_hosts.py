@@ -1,6 +1,6 @@
-"""Host key verification: which keys are trusted, and what to tell the operator about one that is not.
+"""Verifies host keys, and explains to the operator why a key is not trusted.
 
-The check never uses asyncssh's defaults: there an empty list of known hosts would disable it.
+The check never relies on asyncssh's defaults, with which an empty list of known hosts would disable verification.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ _PLAIN_ALGORITHMS = (
     "rsa-sha2-512",
     "rsa-sha2-256",
 )
-"""In the order of ssh_config(5), HostKeyAlgorithms: hosts have several keys, and operators record the first."""
+"""The order is OpenSSH's (ssh_config(5), HostKeyAlgorithms): a host has several keys, and `ssh` records the first."""
 
 
 def fingerprint(key: asyncssh.SSHKey) -> str:
@@ -36,9 +36,14 @@ def fingerprint(key: asyncssh.SSHKey) -> str:
 
 
 class HostKeyCheck(asyncssh.SSHClient):
-    """Decides on one connection's host key and remembers the key that the host has shown.
+    """Verifies the host key of one connection, and records what is needed to explain a failed login.
 
-    If the inventory pins keys of a host, only these count; otherwise the known_hosts files decide.
+    If the inventory pins keys for the host, only those keys are trusted. Otherwise the known_hosts files decide.
+
+    Attributes:
+        presented_key: The key that the host presented, if it is in no known_hosts file.
+        required_auth_method: The interactive login method that the host insists on, if any.
+        known_hosts: The entries of the known_hosts files. There are none if the inventory pins keys.
     """
 
     def __init__(self, endpoint: Endpoint) -> None:
@@ -51,18 +56,18 @@ class HostKeyCheck(asyncssh.SSHClient):
 
     @property
     def algorithms(self) -> tuple[str, ...]:
-        """The algorithms to request: those of known keys first, then all others.
+        """The host key algorithms to request: those of the known keys first, then all others.
 
-        asyncssh alone requests only known kinds. A rebuilt host may have none of them, and would then disconnect
-        before it could show its new key.
+        asyncssh on its own requests only the types of the known keys. A rebuilt host may have no key of those types,
+        and would then disconnect before it could present its new key.
         """
         configured = self._endpoint.host_key_algorithms
-        if re.search(r"^[-+^]|[*?!]", configured):  # only without `ssh -G`, which prints the resulting list
+        if re.search(r"^[-+^]|[*?!]", configured):  # patterns occur only without `ssh -G`, which expands them
             return ()
-        keys, authorities, *_ = self.known.match(self._endpoint.known_as, "", self._port)
-        certificates = get_default_certificate_algs() if authorities else []
-        known = [algorithm for key in keys for algorithm in key.sig_algorithms]
-        preferred = [name.decode() for name in (*certificates, *known)]
+        keys, ca_keys, *_ = self.known.match(self._endpoint.known_as, "", self._port)
+        certificates = get_default_certificate_algs() if ca_keys else []
+        known_algorithms = [algorithm for key in keys for algorithm in key.sig_algorithms]
+        preferred = [name.decode() for name in (*certificates, *known_algorithms)]
         if not configured:
             return tuple(dict.fromkeys([*preferred, *_PLAIN_ALGORITHMS]))
         allowed = configured.split(",")
@@ -70,72 +75,75 @@ class HostKeyCheck(asyncssh.SSHClient):
         return tuple(dict.fromkeys([*(name for name in preferred if name in allowed), *plain]))
 
     def validate_host_public_key(self, host: str, addr: str, port: int, key: asyncssh.SSHKey) -> bool:
-        """Called for a key that is in no known_hosts file."""
+        """Accept a key that is in no known_hosts file only if the inventory pins it. asyncssh calls this method."""
         self.shown, self._address = key, addr
         return fingerprint(key) in self._pins
 
     def validate_host_ca_key(self, host: str, addr: str, port: int, key: asyncssh.SSHKey) -> bool:
-        """Called for a host certificate whose authority is in no known_hosts file."""
+        """Reject a host certificate whose CA is in no known_hosts file. asyncssh calls this method."""
         self.shown, self._address = key, addr
         return False
 
     @property
     def is_new(self) -> bool:
-        """Whether the host has shown a key, and nothing is known about the host."""
-        return self.shown is not None and not self._pins and not self._files_that_know()
+        """Whether the host presented a key, and neither the inventory nor a known_hosts file has a key for it."""
+        return self.shown is not None and not self._pins and not self._known_keys_by_file()
 
     def connection_made(self, conn: asyncssh.SSHClientConnection) -> None:
+        """Keep the connection, to look up the host's login methods later. asyncssh calls this method."""
         self._connection = conn
 
     def kbdint_auth_requested(self) -> None:
-        """Called if the host accepts an answer from a person. Without a key among its methods it insists on one."""
-        self._note("keyboard-interactive")
+        """Record that the host offers keyboard-interactive login, and decline it. asyncssh calls this method."""
+        self._record_auth_method("keyboard-interactive")
 
     def password_auth_requested(self) -> None:
-        self._note("password")
+        """Record that the host offers password login, and decline it. asyncssh calls this method."""
+        self._record_auth_method("password")
 
-    def _note(self, method: str) -> None:
+    def _record_auth_method(self, method: str) -> None:
+        """Record an interactive method as required if the host does not offer public key login as an alternative."""
         if "publickey" not in self._connection.get_server_auth_methods():
             self.wants = self.wants or method
 
     def second_factor(self) -> str:
-        """Return what a host wants that a key alone does not give."""
+        """Return the error message for a host that requires more than a key to log in."""
         return (
-            f"the host asks for more than a key ({self.wants}), and a run logs in many times: let this login in by its"
-            f" key alone (sshd_config: Match User, AuthenticationMethods publickey)"
+            f"the host asks for more than a key ({self.wants}), but a run logs in many times: allow this user to log in"
+            " with a key alone (sshd_config: Match User, AuthenticationMethods publickey)"
         )
 
     def refusal(self) -> str:
-        """Return why the shown key is refused, and what the operator can do about it."""
+        """Return why the presented key is not trusted, and what the operator can do about it."""
         if self.shown is None:
             return "it has no host key of an accepted type"
-        shown = f"{self.shown.get_algorithm()} {fingerprint(self.shown)}"
+        presented = f"{self.shown.get_algorithm()} {fingerprint(self.shown)}"
         if self._pins:
-            return f"its host key is {shown}, but the inventory has {', '.join(sorted(self._pins))}"
-        files = self._files_that_know()
+            return f"its host key is {presented}, but the inventory has {', '.join(sorted(self._pins))}"
+        files = self._known_keys_by_file()
         if not files:
-            return f"unknown host key {shown}; {self._advice_to_add()}"
-        known = "; ".join(f"{path} has {', '.join(keys)}" for path, keys in files.items())
+            return f"unknown host key {presented}; {self._advice_to_add()}"
+        known_keys = "; ".join(f"{path} has {', '.join(keys)}" for path, keys in files.items())
         name = shlex.quote(self._known_hosts_name())
-        forget = " && ".join(f"ssh-keygen -R {name} -f {shlex.quote(str(path))}" for path in files)
+        delete_command = " && ".join(f"ssh-keygen -R {name} -f {shlex.quote(str(path))}" for path in files)
         return (
-            f"host key changed: it shows {shown}, but {known}; if the host was rebuilt, delete the old key"
-            f" ({forget}) and then {self._advice_to_add()}"
+            f"host key changed: it shows {presented}, but {known_keys}; if the host was rebuilt, delete the old key"
+            f" ({delete_command}) and then {self._advice_to_add()}"
         )
 
     @property
     def _port(self) -> int | None:
-        """The port as asyncssh wants it: None for the default."""
+        """The port in the form that asyncssh expects, which is None for the default port."""
         return self._endpoint.port if self._endpoint.port != DEFAULT_PORT else None
 
-    def _files_that_know(self) -> dict[Path, list[str]]:
-        """Return the fingerprints that each file has for this host."""
-        found: dict[Path, list[str]] = {}
+    def _known_keys_by_file(self) -> dict[Path, list[str]]:
+        """Return the types and fingerprints of this host's keys in each known_hosts file that has any."""
+        keys_by_file: dict[Path, list[str]] = {}
         for path in self._endpoint.known_hosts:
             keys = _read((path,)).match(self._endpoint.known_as, self._address, self._port)[0]
             if keys:
-                found[path] = [f"{key.get_algorithm()} {fingerprint(key)}" for key in keys]
-        return found
+                keys_by_file[path] = [f"{key.get_algorithm()} {fingerprint(key)}" for key in keys]
+        return keys_by_file
 
     def _known_hosts_name(self) -> str:
         """Return the name of this host in a known_hosts file (sshd(8), SSH_KNOWN_HOSTS FILE FORMAT)."""
@@ -143,12 +151,13 @@ class HostKeyCheck(asyncssh.SSHClient):
         return endpoint.known_as if endpoint.port == DEFAULT_PORT else f"[{endpoint.known_as}]:{endpoint.port}"
 
     def _advice_to_add(self) -> str:
+        """Return instructions for verifying the host's key and adding it to a known_hosts file."""
         endpoint = self._endpoint
         file = endpoint.known_hosts[0] if endpoint.known_hosts else Path("~/.ssh/known_hosts")
         scan = f"ssh-keyscan -p {endpoint.port} {endpoint.known_as} >> {shlex.quote(str(file))}"
         if endpoint.via:
             scan = f"ssh {endpoint.via.address} {scan}"
-        if endpoint.proxy_command:  # ssh-keyscan cannot use it
+        if endpoint.proxy_command:  # ssh-keyscan does not support a ProxyCommand
             config = ("-F", *endpoint.configs) if endpoint.configs != default_configs() else ()
             login = ("-p", str(endpoint.port), *(("-l", endpoint.user) if endpoint.user else ()), endpoint.address)
             scan = shlex.join(("ssh", *config, "-o", "StrictHostKeyChecking=ask", *login, "true"))
@@ -159,27 +168,31 @@ class HostKeyCheck(asyncssh.SSHClient):
 
 
 class _KnownHosts(asyncssh.SSHKnownHosts):
-    """Matches names in any case, as OpenSSH does, and loses no revocation."""
+    """known_hosts entries that match host names case-insensitively, as in OpenSSH, and keep all revocations."""
 
     def match(self, host: str, addr: str, port: int | None) -> Any:
-        """Return the entries for a host. asyncssh forgets a port's revocations when it falls back to the bare name."""
+        """Return the entries for a host.
+
+        When asyncssh falls back from `[host]:port` to the bare host name, it drops the keys that are revoked for
+        `[host]:port`. This method returns the revoked keys of both names.
+        """
         host = host.lower()
-        keys, authorities, _, *x509 = super().match(host, addr, port)
+        keys, ca_keys, _, *x509 = super().match(host, addr, port)
         revoked = [*self._match(host, addr, port)[2], *self._match(host, addr)[2]]
-        return (keys, authorities, revoked, *x509)
+        return (keys, ca_keys, revoked, *x509)
 
 
 def _pin_fingerprint(pin: str) -> str:
-    """Return a pin's fingerprint; the pin is a fingerprint or a public key line."""
+    """Return the fingerprint of a pinned key, which is given as a fingerprint or as a public key line."""
     return pin if pin.startswith("SHA256:") else fingerprint(asyncssh.import_public_key(pin))
 
 
 def _read(paths: tuple[Path, ...]) -> asyncssh.SSHKnownHosts:
-    """Return the entries of these files together; they are read once for all hosts, and again if a file changes."""
-    return _parse(paths, tuple(_version(path) for path in paths))
+    """Return the combined entries of the files. They are parsed once for all hosts, and again if a file changes."""
+    return _parse_files(paths, tuple(_file_version(path) for path in paths))
 
 
-def _version(path: Path) -> tuple[int, ...]:
+def _file_version(path: Path) -> tuple[int, ...]:
     try:
         status = path.stat()
     except OSError:
@@ -188,28 +201,33 @@ def _version(path: Path) -> tuple[int, ...]:
 
 
 @lru_cache(maxsize=64)
-def _parse(paths: tuple[Path, ...], versions: tuple[tuple[int, ...], ...]) -> asyncssh.SSHKnownHosts:
-    """Parse known_hosts files, cached: hundreds of hosts share one long file, and parsing it per host costs more
-    than a login."""
-    known = _KnownHosts()
+def _parse_files(paths: tuple[Path, ...], versions: tuple[tuple[int, ...], ...]) -> asyncssh.SSHKnownHosts:
+    """Parse known_hosts files. ``versions`` is used only as a part of the cache key.
+
+    The result is cached, because hundreds of hosts may share one long file, and parsing it takes longer than a login.
+    """
+    entries = _KnownHosts()
     for path in paths:
-        _load(known, path)
-    return known
+        _load(entries, path)
+    return entries
 
 
-def _load(known: asyncssh.SSHKnownHosts, path: Path) -> None:
-    """Add a file's entries. An unreadable line trusts nobody, so it is skipped, as in OpenSSH."""
+def _load(entries: asyncssh.SSHKnownHosts, path: Path) -> None:
+    """Add the entries of one file. As in OpenSSH, an invalid line is skipped, since it makes no key trusted."""
     try:
         lines = read_lines(path)
     except OSError:
         return
     for line in lines:
         with contextlib.suppress(ValueError):
-            known.load(_entry(line))
+            entries.load(_normalize_entry(line))
 
 
-def _entry(line: str) -> str:
-    """Return a line without its comment: asyncssh drops a whole line, even `@revoked`, for one that is not ASCII."""
+def _normalize_entry(line: str) -> str:
+    """Return a known_hosts line without its comment and with its host names in lower case.
+
+    asyncssh drops the whole line, even a `@revoked` one, if the comment is not ASCII.
+    """
     words = line.split()
     marker = [words.pop(0)] if words and words[0].startswith("@") else []
     if not words:

@@ -1,4 +1,4 @@
-"""Resolve a host's settings with `ssh -G`, so that they mean what they mean to the operator's own `ssh`."""
+"""Resolves a host's settings with `ssh -G`, so that the ssh_config is interpreted as by the operator's own `ssh`."""
 
 from __future__ import annotations
 
@@ -25,65 +25,78 @@ log = logging.getLogger(__name__)
 
 SYSTEM_CONFIG = Path("/etc/ssh/ssh_config")
 
-_ALWAYS = frozenset(("hostname", "port", "user"))
-_ONE_VALUE = _ALWAYS | {
+_ALWAYS_PRINTED = frozenset(("hostname", "port", "user"))
+_SINGLE_VALUE_OPTIONS = _ALWAYS_PRINTED | {
     *("addressfamily", "bindaddress", "casignaturealgorithms", "certificatefile", "ciphers", "connecttimeout"),
     *("gssapiauthentication", "gssapidelegatecredentials", "hostkeyalgorithms", "hostkeyalias", "identitiesonly"),
     *("identityagent", "identityfile", "kbdinteractiveauthentication", "kexalgorithms", "macs"),
     *("passwordauthentication", "preferredauthentications", "proxycommand", "proxyjump", "proxyusefdpass"),
     *("pubkeyauthentication", "sendenv", "tcpkeepalive", "hostbasedauthentication", "enablesshkeysign"),
 }
-"""Options of which `ssh -G` prints one unquoted value per line."""
+"""The options for which `ssh -G` prints one unquoted value per line."""
 
-_Dump = dict[str, list[str]]
-_Query = tuple[tuple[str, ...], str, str | None, int | None]
+_OptionValues = dict[str, list[str]]
+_Lookup = tuple[tuple[str, ...], str, str | None, int | None]
 
 
 class Resolver:
-    """Resolves each login once, also if many threads ask for the same bastion."""
+    """Looks up and caches ssh_config settings. Each lookup runs once, even if many threads need the same bastion."""
 
     def __init__(self) -> None:
-        self._locks: dict[_Query, threading.Lock] = {}
-        self._settings: dict[_Query, SSHClientConfig] = {}
+        self._locks: dict[_Lookup, threading.Lock] = {}
+        self._settings: dict[_Lookup, SSHClientConfig] = {}
 
     def settings(self, configs: tuple[str, ...], address: str, user: str | None, port: int | None) -> SSHClientConfig:
-        """Return the settings for one login. Raises UsageError, ConfigParseError or OSError."""
-        query = (configs, address, user, port)
-        with self._locks.setdefault(query, threading.Lock()):
-            if query not in self._settings:
-                self._settings[query] = _ask_ssh(*query) or read_config(*query)
-            return self._settings[query]
+        """Return the settings for one login, from `ssh -G` or else from the built-in parser.
+
+        Raises UsageError, ConfigParseError or OSError.
+        """
+        lookup = (configs, address, user, port)
+        with self._locks.setdefault(lookup, threading.Lock()):
+            if lookup not in self._settings:
+                self._settings[lookup] = _settings_from_openssh(*lookup) or read_config(*lookup)
+            return self._settings[lookup]
 
 
 def default_configs() -> tuple[str, ...]:
-    """Return the ssh_config files that count if the inventory names none."""
+    """Return the ssh_config files to use if the inventory names none."""
     return tuple(str(path) for path in (Path("~/.ssh/config").expanduser(), SYSTEM_CONFIG) if path.is_file())
 
 
-def _ask_ssh(configs: tuple[str, ...], address: str, user: str | None, port: int | None) -> SSHClientConfig | None:
-    """Return the settings according to OpenSSH; None if it is missing or rejects the files, as it does for a BOM."""
+def _settings_from_openssh(
+    configs: tuple[str, ...], address: str, user: str | None, port: int | None
+) -> SSHClientConfig | None:
+    """Return the settings according to `ssh -G`.
+
+    Return None if `ssh` is not installed or rejects the files, as it does if one starts with a byte order mark.
+    """
     ssh = shutil.which("ssh")
     if ssh is None or not configs:
         return None
     login = [*(("-l", user) if user else ()), *(("-p", str(port)) if port else ())]
     with _config_options(configs) as options:
-        dump = _dump([ssh, "-G", "-T", *options, *login, "--", address])
-    if not dump.keys() >= _ALWAYS:
+        dump = _dump_config([ssh, "-G", "-T", *options, *login, "--", address])
+    if not dump.keys() >= _ALWAYS_PRINTED:
         return None
-    # `ssh -G` prints its defaults as if they were settings. Ours are better: see the ciphers in connection.py.
-    defaults = _defaults(ssh)
-    chosen = {name: values for name, values in dump.items() if name in _ALWAYS or values != defaults.get(name)}
-    return from_words(address, _words(chosen))
+    # `ssh -G` also prints OpenSSH's defaults. Drop them so that ours apply, such as the ciphers in connection.py.
+    defaults = _openssh_defaults(ssh)
+    configured = {
+        name: values for name, values in dump.items() if name in _ALWAYS_PRINTED or values != defaults.get(name)
+    }
+    return from_words(address, _relevant_options(configured))
 
 
 @cache
-def _defaults(ssh: str) -> _Dump:
-    return _dump([ssh, "-G", "-T", "-F", os.devnull, "localhost"])
+def _openssh_defaults(ssh: str) -> _OptionValues:
+    return _dump_config([ssh, "-G", "-T", "-F", os.devnull, "localhost"])
 
 
 @contextlib.contextmanager
 def _config_options(configs: tuple[str, ...]) -> Iterator[tuple[str, ...]]:
-    """Yield the options that make `ssh` read these files. Left alone, it ignores $HOME and asks the user database."""
+    """Yield the command-line options that make `ssh` read the given files.
+
+    Without options, `ssh` takes the home directory from the user database and ignores $HOME.
+    """
     if configs == default_configs() and Path.home() == _account_home():
         yield ()
     elif len(configs) == 1:
@@ -96,15 +109,19 @@ def _config_options(configs: tuple[str, ...]) -> Iterator[tuple[str, ...]]:
 
 
 def _account_home() -> Path:
+    """Return the home directory according to the user database, which may differ from $HOME."""
     try:
         return Path(pwd.getpwuid(os.getuid()).pw_dir)
     except KeyError:
         return Path.home()
 
 
-def _dump(argv: Sequence[str]) -> _Dump:
-    """Run `ssh -G` and return the values of each option; nothing if it fails. Raises UsageError if it hangs."""
-    # Not a pipe: a `Match exec` may leave a daemon behind that keeps stderr open.
+def _dump_config(argv: Sequence[str]) -> _OptionValues:
+    """Run `ssh -G` and return the values of each option, or an empty dictionary if it fails.
+
+    Raises UsageError if it hangs.
+    """
+    # Use a file instead of a pipe, because a `Match exec` may leave a daemon behind that keeps stderr open.
     with tempfile.TemporaryFile() as stderr:
         try:
             result = subprocess.run(
@@ -123,17 +140,17 @@ def _dump(argv: Sequence[str]) -> _Dump:
             stderr.seek(0)
             log.warning("`ssh -G %s` failed, so the built-in parser reads its files: %r", argv[-1], stderr.read(1000))
             return {}
-    dump: _Dump = {}
+    dump: _OptionValues = {}
     for line in os.fsdecode(result.stdout).split("\n"):
         name, _, value = line.partition(" ")
         dump.setdefault(name.lower(), []).append(value)
     return dump
 
 
-def _words(dump: _Dump) -> Iterator[tuple[str, list[str]]]:
+def _relevant_options(dump: _OptionValues) -> Iterator[tuple[str, list[str]]]:
     """Yield the options that affect our connection, each with its arguments."""
     for name, values in dump.items():
-        if name in _ONE_VALUE:
+        if name in _SINGLE_VALUE_OPTIONS:
             yield from ((name, [value]) for value in values)
         elif name == "setenv":
             yield name, values
@@ -147,7 +164,10 @@ def _words(dump: _Dump) -> Iterator[tuple[str, list[str]]]:
 
 
 def _split_paths(text: str) -> list[str]:
-    """Split a list of paths. `ssh -G` does not quote those with spaces, so the files that exist decide."""
+    """Split a list of paths that `ssh -G` printed.
+
+    Paths that contain spaces are not quoted, so ambiguous cases are decided by which files exist.
+    """
     paths: list[str] = []
     for piece in re.split(r" (?=[/~])", text):
         words = piece.split(" ")
@@ -157,7 +177,7 @@ def _split_paths(text: str) -> list[str]:
 
 
 def _in_both_homes(path: str) -> list[str]:
-    """Return a path, preceded by its counterpart below $HOME if `ssh` has expanded `~` to another directory."""
+    """Return the path, preceded by its counterpart below $HOME if `ssh` expanded `~` to a different directory."""
     home = _account_home()
     if home == Path.home() or not Path(path).is_relative_to(home):
         return [path]

@@ -1,4 +1,7 @@
-"""Tries each sudo password on one host first: hosts that share accounts add up the failures, and then lock them."""
+"""Tries each sudo password on one host before it is sent to the others.
+
+If hosts share their accounts, the failed attempts on all hosts add up, and a wrong password would lock the account.
+"""
 
 from __future__ import annotations
 
@@ -10,34 +13,42 @@ from orchestrator.core.model.outcome import Failure
 
 
 class WrongPasswordError(NoAnswerError):
-    """sudo has not accepted a password."""
+    """A password was rejected by sudo."""
 
     def __init__(self, detail: str) -> None:
         super().__init__(Failure.SUDO, detail)
 
 
 class PasswordGate:
-    """Hands out the passwords that ``ask`` returns for a host's name, with one prompt at a time."""
+    """Obtains sudo passwords one host at a time, and never sends a password that a host has rejected.
+
+    ``get_password`` takes a host's name and returns its password. It may prompt the operator.
+    """
 
     def __init__(self, ask: Callable[[str], Awaitable[str]]) -> None:
-        self._ask = ask
+        self._get_password = ask
         self._lock = asyncio.Lock()
         self._accepted: set[tuple[str, str]] = set()
         self._refused_by: dict[tuple[str, str], str] = {}
 
     async def authenticate(self, host: str, user: str, attempt: Callable[[str], Awaitable[None]]) -> None:
-        """Call ``attempt`` with the host's password, unless the first host has refused it. Raises NoAnswerError."""
+        """Call ``try_password`` with the host's password, unless a host has already rejected it for this user.
+
+        Other hosts wait until the first try of a new password has finished. Raises SshError.
+        """
         async with self._lock:
-            password = await self._ask(host)
-            login = (user, password)
-            if first := self._refused_by.get(login):
-                raise NoAnswerError(Failure.SUDO, f"{host}: the sudo password was not sent, because {first} refused it")
-            if login not in self._accepted:
+            password = await self._get_password(host)
+            credentials = (user, password)
+            if refusing_host := self._refused_by.get(credentials):
+                raise NoAnswerError(
+                    Failure.SUDO, f"{host}: the sudo password was not sent, because {refusing_host} refused it"
+                )
+            if credentials not in self._accepted:
                 try:
                     await attempt(password)
                 except WrongPasswordError:
-                    self._refused_by[login] = host
+                    self._refused_by[credentials] = host
                     raise
-                self._accepted.add(login)
+                self._accepted.add(credentials)
                 return
         await attempt(password)

@@ -1,6 +1,7 @@
-"""Hosts over SSH: `Fleet` opens the connections of an inventory, `SshRemote` is one host.
+"""The pool of SSH connections to an inventory's hosts. Each connected host is represented by an ``SshRemote``.
 
-An act survives its connection, so a broken connection is reopened and the act joined; see ``templates/host.sh``.
+An action keeps running on the host when its connection breaks. The connection is then reopened, and the laptop
+reattaches to the action; see ``templates/host.sh``.
 """
 
 from __future__ import annotations
@@ -29,23 +30,26 @@ if TYPE_CHECKING:
     from orchestrator.core.transfer.relay import Relay
 
 MOST_LOGINS = 16
-"""Concurrent logins: a key on a token makes about three signatures a second, and a login has 10 s."""
+"""The limit on concurrent logins. A hardware token signs about three times a second, and a login may take 10 s."""
 
 SLOT_S = CONNECT_S / 2
-"""How long a login delays others. A host that is silent for longer costs neither CPU nor signatures."""
+"""How long one login may occupy a login slot. A host that takes longer to respond uses neither CPU nor signatures."""
 
 MOST_LOOKUPS = 8
-"""Concurrent `ssh -G` processes. Each takes about 10 ms of CPU, but may wait for DNS or a `Match exec`."""
+"""The limit on concurrent `ssh -G` processes. Each uses about 10 ms of CPU, but may wait for DNS or a `Match exec`."""
 
 OPEN_FILES = 10240
-"""Each host takes up to a few descriptors. macOS allows 256 by default, and rejects a limit above this one."""
+"""The limit on open files to request, since each host needs a few descriptors.
+
+macOS allows 256 by default, and rejects any limit above this value.
+"""
 
 
 class ConnectionPool:
     """The connections to an inventory's hosts: one per host, and one per bastion for all hosts behind it.
 
-    ``texts`` holds the templates. ``sudo_password`` is called with a host's name, only if sudo wants a password,
-    and for one host at a time.
+    ``templates`` maps the name of each script template to its text. ``sudo_password`` takes a host's name and returns
+    its password. It is called only if sudo requires a password, and for one host at a time.
     """
 
     def __init__(
@@ -57,14 +61,14 @@ class ConnectionPool:
         patience: Timeouts | None = None,
     ) -> None:
         self._inventory = inventory
-        self._texts = texts
+        self._templates = texts
         self._passwords = PasswordGate(sudo_password) if sudo_password else None
         self._resolver = Resolver()
-        self._patience = patience or Timeouts()
-        self._lines: dict[Endpoint, Connection] = {}
-        self._ways: dict[str, Connection] = {}
+        self._timeouts = patience or Timeouts()
+        self._connections_by_endpoint: dict[Endpoint, Connection] = {}
+        self._connections_by_host: dict[str, Connection] = {}
         self._remotes: dict[str, SshRemote] = {}
-        self._logins = asyncio.Semaphore(MOST_LOGINS)
+        self._login_slots = asyncio.Semaphore(MOST_LOGINS)
 
     async def __aenter__(self) -> Self:
         _raise_open_files_limit()
@@ -74,83 +78,94 @@ class ConnectionPool:
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
         await asyncio.gather(*(remote.close() for remote in self._remotes.values()))
-        left = list(self._lines.items())  # logins without a remote, and bastions: each after the hosts behind it
-        while left:
-            ways = {endpoint.via for endpoint, _ in left}
-            await asyncio.gather(*(line.close() for endpoint, line in left if endpoint not in ways))
-            left = [(endpoint, line) for endpoint, line in left if endpoint in ways]
+        # Close the connections that have no remote. A bastion is closed only after the hosts behind it.
+        remaining = list(self._connections_by_endpoint.items())
+        while remaining:
+            bastions = {endpoint.via for endpoint, _ in remaining}
+            await asyncio.gather(
+                *(connection.close() for endpoint, connection in remaining if endpoint not in bastions)
+            )
+            remaining = [(endpoint, connection) for endpoint, connection in remaining if endpoint in bastions]
 
     async def open(self, hosts: Sequence[str]) -> Connections:
-        """Log in to all hosts at once. Raises UsageError."""
-        await self._resolve(hosts)
-        lines = [self._way(name) for name in hosts]
+        """Log in to the hosts concurrently, and return the open connections and the failures. Raises UsageError."""
+        await self._resolve_routes(hosts)
+        connections = [self._host_connection(name) for name in hosts]
         errors = await asyncio.gather(
-            *(self._open(self._inventory.host(name), line) for name, line in zip(hosts, lines, strict=True))
+            *(
+                self._open_remote(self._inventory.host(name), connection)
+                for name, connection in zip(hosts, connections, strict=True)
+            )
         )
         failures = {name: error.output() for name, error in zip(hosts, errors, strict=True) if error}
         return Connections({name: self._remotes[name] for name in hosts if name not in failures}, failures)
 
-    async def _resolve(self, names: Sequence[str]) -> None:
-        """Compute the routes that need an ssh_config concurrently, off the event loop. Raises UsageError."""
+    async def _resolve_routes(self, names: Sequence[str]) -> None:
+        """Compute the routes of the hosts that use an ssh_config, concurrently in threads. Raises UsageError."""
         hosts = [host for host in map(self._inventory.host, names) if host.config != "none"]
         loop, threads = asyncio.get_running_loop(), ThreadPoolExecutor(MOST_LOOKUPS, "ssh-config")
         try:
             routes = (loop.run_in_executor(threads, route, host, self._inventory, self._resolver) for host in hosts)
             for host, endpoint in zip(hosts, await asyncio.gather(*routes), strict=True):
-                self._ways.setdefault(host.name, self._line(endpoint))
+                self._connections_by_host.setdefault(host.name, self._endpoint_connection(endpoint))
         finally:
             threads.shutdown(wait=False, cancel_futures=True)
 
     def host_key(self, name: str) -> str:
-        """Return the fingerprint of the host key that a host has shown: one that is trusted, or the first one of a host
-        about which nothing is known. Else empty."""
-        return self._way(name).host_key
+        """Return the fingerprint of the key that the host presented.
 
-    def _way(self, name: str) -> Connection:
-        """Return the line to a host, cached: computing it reads the ssh_config."""
-        if name not in self._ways:
-            self._ways[name] = self._line(route(self._inventory.host(name), self._inventory, self._resolver))
-        return self._ways[name]
+        The result is empty unless the key is trusted, or no key is known for this host yet.
+        """
+        return self._host_connection(name).host_key
+
+    def _host_connection(self, name: str) -> Connection:
+        """Return the connection to a host. It is cached, because computing the route reads the ssh_config."""
+        if name not in self._connections_by_host:
+            self._connections_by_host[name] = self._endpoint_connection(
+                route(self._inventory.host(name), self._inventory, self._resolver)
+            )
+        return self._connections_by_host[name]
 
     def public_key(self, name: str) -> str:
-        """Return the same key in known_hosts format: `ssh-ed25519 AAAA...`."""
-        return self._way(name).public_key
+        """Return the host's trusted key in known_hosts format, such as `ssh-ed25519 AAAA...`."""
+        return self._host_connection(name).public_key
 
     def port(self, name: str) -> int:
-        """Return the port of a host's sshd, as the laptop reaches it."""
-        return self._way(name).endpoint.port
+        """Return the port at which the laptop reaches the host's sshd."""
+        return self._host_connection(name).endpoint.port
 
     def carrier(self, relay: Relay, bytes_per_s: float = 0) -> SshCarrier:
-        """Return a carrier for chains of the open hosts; each must be settled first."""
+        """Return a distributor that copies files to the connected hosts. Settle each host before sending to it."""
         from orchestrator.adapters.ssh.compression import Limit
         from orchestrator.adapters.ssh.distributor import SshCarrier  # most commands transfer nothing
 
         return SshCarrier({name: remote.end for name, remote in self._remotes.items()}, relay, Limit(bytes_per_s))
 
-    def _line(self, endpoint: Endpoint) -> Connection:
-        if endpoint not in self._lines:
-            via = self._line(endpoint.via) if endpoint.via else None
-            self._lines[endpoint] = Connection(endpoint, via, self._patience)
-        return self._lines[endpoint]
+    def _endpoint_connection(self, endpoint: Endpoint) -> Connection:
+        if endpoint not in self._connections_by_endpoint:
+            via = self._endpoint_connection(endpoint.via) if endpoint.via else None
+            self._connections_by_endpoint[endpoint] = Connection(endpoint, via, self._timeouts)
+        return self._connections_by_endpoint[endpoint]
 
-    async def _open(self, host: Host, line: Connection) -> NoAnswerError | None:
+    async def _open_remote(self, host: Host, connection: Connection) -> NoAnswerError | None:
+        """Log in to a host and create its remote. Return the error if that fails."""
         authenticate = partial(self._passwords.authenticate, host.name) if self._passwords else None
-        shell = Shell(line, self._patience, authenticate)
+        shell = Shell(connection, self._timeouts, authenticate)
         try:
-            await self._log_in(line)
+            await self._log_in(connection)
             if host.name not in self._remotes:
                 await shell.find_root(host.sudo)
-                if host.role is not Role.WORKER:  # it is asked more than once
+                if host.role is not Role.WORKER:  # these hosts are queried more than once
                     shell.keep_ready()
-                self._remotes[host.name] = SshRemote(host, shell, self._texts)
+                self._remotes[host.name] = SshRemote(host, shell, self._templates)
         except NoAnswerError as error:
             return error
         return None
 
-    async def _log_in(self, line: Connection) -> None:
-        """Log in within the limit of concurrent logins. Raises NoAnswerError."""
-        async with self._logins:
-            opening = asyncio.create_task(line.open())
+    async def _log_in(self, connection: Connection) -> None:
+        """Wait for a free login slot, and log in. Raises SshError."""
+        async with self._login_slots:
+            opening = asyncio.create_task(connection.open())
             try:
                 await asyncio.wait((opening,), timeout=SLOT_S)
             except asyncio.CancelledError:
@@ -161,7 +176,7 @@ class ConnectionPool:
 
 def _raise_open_files_limit() -> None:
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
-    wanted = OPEN_FILES if hard == resource.RLIM_INFINITY else min(OPEN_FILES, hard)
-    if soft != resource.RLIM_INFINITY and soft < wanted:
+    new_limit = OPEN_FILES if hard == resource.RLIM_INFINITY else min(OPEN_FILES, hard)
+    if soft != resource.RLIM_INFINITY and soft < new_limit:
         with contextlib.suppress(ValueError, OSError):
-            resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, hard))
+            resource.setrlimit(resource.RLIMIT_NOFILE, (new_limit, hard))

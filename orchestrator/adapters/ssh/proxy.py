@@ -1,4 +1,7 @@
-"""A ProxyCommand of the ssh_config. asyncssh would run it without a shell, and mix its stderr into the SSH stream."""
+"""Runs the ProxyCommand of an ssh_config.
+
+asyncssh on its own would run the command without a shell, and would mix its stderr into the SSH stream.
+"""
 
 from __future__ import annotations
 
@@ -11,9 +14,9 @@ import subprocess
 import tempfile
 import threading
 
-_EXIT_S = 1.0
+_EXIT_TIMEOUT_S = 1.0
 """How long a command may take to exit after its connection has closed."""
-_STDERR_BYTES = 1000
+_STDERR_TAIL_BYTES = 1000
 
 
 class Proxy:
@@ -21,22 +24,25 @@ class Proxy:
 
     def __init__(self, command: str) -> None:
         with contextlib.ExitStack() as cleanup:
-            # A file never blocks the command, as an unread pipe would.
+            # Use a file, because a pipe that nobody reads would eventually block the command.
             self._stderr = cleanup.enter_context(tempfile.TemporaryFile())
-            self._socket, theirs = socket.socketpair()
+            self._socket, child_socket = socket.socketpair()
             cleanup.enter_context(self._socket)
-            with theirs:
+            with child_socket:
                 self._process = subprocess.Popen(
                     (os.environ.get("SHELL") or "/bin/sh", "-c", f"exec {command}"),
-                    stdin=theirs.fileno(),
-                    stdout=theirs.fileno(),
+                    stdin=child_socket.fileno(),
+                    stdout=child_socket.fileno(),
                     stderr=self._stderr,
-                    start_new_session=True,  # after Ctrl-C, a run needs its connections to stop in order
+                    start_new_session=True,  # survive Ctrl-C: a run needs its connections to stop cleanly
                 )
             self._cleanup = cleanup.pop_all()
 
     async def connect(self, *, passes_socket: bool) -> socket.socket:
-        """Return a socket to sshd, which the caller owns. ``passes_socket`` is ProxyUseFdpass. Raises OSError."""
+        """Return a socket that is connected to sshd. The caller must close it.
+
+        ``passes_socket`` is the value of the ProxyUseFdpass option. Raises OSError.
+        """
         if not passes_socket:
             return socket.socket(fileno=self._socket.detach())
         loop, readable = asyncio.get_running_loop(), asyncio.Event()
@@ -51,11 +57,11 @@ class Proxy:
         return socket.socket(fileno=descriptors[0])
 
     async def explain(self, why: str) -> str:
-        """Return why a connection failed, with the end of the command's stderr."""
+        """Return the reason for a failed connection, with the command's exit status and the end of its stderr."""
         with contextlib.suppress(subprocess.TimeoutExpired):
-            await asyncio.to_thread(self._process.wait, _EXIT_S)
+            await asyncio.to_thread(self._process.wait, _EXIT_TIMEOUT_S)
         descriptor = self._stderr.fileno()
-        tail = os.pread(descriptor, _STDERR_BYTES, max(0, os.fstat(descriptor).st_size - _STDERR_BYTES))
+        tail = os.pread(descriptor, _STDERR_TAIL_BYTES, max(0, os.fstat(descriptor).st_size - _STDERR_TAIL_BYTES))
         printable = "".join(char if char.isprintable() else " " for char in tail.decode("utf-8", "replace"))
         stderr = " ".join(printable.split())
         if code := self._process.returncode:
@@ -70,11 +76,11 @@ class Proxy:
 
     def _reap(self) -> None:
         try:
-            self._process.wait(_EXIT_S)
+            self._process.wait(_EXIT_TIMEOUT_S)
         except subprocess.TimeoutExpired:
             self._signal(signal.SIGKILL)
             self._process.wait()
 
     def _signal(self, number: signal.Signals) -> None:
-        with contextlib.suppress(ProcessLookupError, PermissionError):  # macOS answers EPERM for a group of zombies
+        with contextlib.suppress(ProcessLookupError, PermissionError):  # macOS returns EPERM for a group of zombies
             os.killpg(self._process.pid, number)

@@ -1,4 +1,8 @@
-"""Push of a file to one host: it streams, resumes from what has arrived, and counts only after its hash matches."""
+"""Pushes (uploads) a file to one host.
+
+The data is streamed into a partial file, so an interrupted push can resume. The push succeeds only if the finished
+file has the expected sha256.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +32,15 @@ MOST_TRIES = 8
 
 @dataclass(frozen=True, slots=True)
 class Target:
-    """The destination of a push: the state folder, the run and attempt that push, the path, and the expected sha256."""
+    """The destination of a push.
+
+    Attributes:
+        state_dir: The directory on the host that holds the state of all runs.
+        run: The run that pushes the file.
+        attempt: The attempt of that run.
+        path: The final path of the file.
+        sha256: The expected hash of the file.
+    """
 
     state: str
     run: str
@@ -38,22 +50,25 @@ class Target:
 
 
 class Pusher:
-    """One push to one host. If a try is cut, the next one resumes from the verified length."""
+    """Pushes one file to one host. If a try is interrupted, the next try resumes after the verified bytes.
+
+    ``functions`` is the shell code that defines the functions of host.sh.
+    """
 
     def __init__(self, shell: Shell, functions: str, source: PushSource, target: Target) -> None:
         self._shell = shell
         self._functions = functions
         self._source = source
         self._target = target
-        self._tries = itertools.count(1)
+        self._try_numbers = itertools.count(1)
 
     async def push(self, progress: Progress | None) -> ActionOutcome:
-        """Push the file. Never raises for what a host does, neither the target nor the source's host."""
+        """Push the file. A failure of the target host, or of the host that has the source, is returned, not raised."""
         try:
             if isinstance(self._source, BytesSource) and (text := self._source.short_text):
-                return await self._store(text)
+                return await self._store_text(text)
             for _ in range(MOST_TRIES):
-                outcome = await self._try(progress)
+                outcome = await self._try_once(progress)
                 if outcome is not None:
                     return outcome
         except NoAnswerError as error:
@@ -64,42 +79,47 @@ class Pusher:
             ActionResult.LOST, detail=f"the push of {self._target.path} was interrupted {MOST_TRIES} times"
         )
 
-    async def _store(self, text: str) -> ActionOutcome:
-        part = f"{self._target.path}.part.{self._target.attempt}"
-        stored = await ask_host(self._shell, self._functions, "store", self._target, part, text)
-        assert isinstance(stored, ActionOutcome)  # only `part` has another answer
-        return stored
+    async def _store_text(self, text: str) -> ActionOutcome:
+        """Write a short text file with a single call, instead of streaming it."""
+        part_path = f"{self._target.path}.part.{self._target.attempt}"
+        outcome = await ask_host(self._shell, self._functions, "store", self._target, part_path, text)
+        assert isinstance(outcome, ActionOutcome)  # `store` never reports a partial file
+        return outcome
 
-    async def _try(self, progress: Progress | None) -> ActionOutcome | None:
-        """Try once; None if it was cut, or if an earlier part turned out to be wrong and was removed."""
+    async def _try_once(self, progress: Progress | None) -> ActionOutcome | None:
+        """Try the push once, and return None if it should be tried again.
+
+        That is the case if the stream was interrupted, or if the partial file of an earlier try turned out to be wrong
+        and was removed.
+        """
         target = self._target
-        part = f"{target.path}.part.{target.attempt}.{next(self._tries)}"
-        have = await self._ask("part", part)
-        if isinstance(have, ActionOutcome):
-            return have
-        offset = await verified(self._source, have)
+        part_path = f"{target.path}.part.{target.attempt}.{next(self._try_numbers)}"
+        status = await self._call_function("part", part_path)
+        if isinstance(status, ActionOutcome):
+            return status
+        offset = await verified(self._source, status)
         try:
-            refused = await self._send(part, offset, progress)
+            failure = await self._send(part_path, offset, progress)
         except NoAnswerError as error:
             log.info("the push of %s was interrupted: %s", target.path, error.detail)
             return None
-        if refused is not None:
-            await self._ask("drop", part)
-            return refused
-        outcome = await self._ask("finish", part)
+        if failure is not None:
+            await self._call_function("drop", part_path)
+            return failure
+        outcome = await self._call_function("finish", part_path)
         if isinstance(outcome, Part) or (outcome.result is ActionResult.FAILED and offset):
             return None
         return outcome
 
-    async def _ask(self, function: str, part: str) -> Part | ActionOutcome:
-        return await ask_host(self._shell, self._functions, function, self._target, part)
+    async def _call_function(self, function: str, part_path: str) -> Part | ActionOutcome:
+        return await ask_host(self._shell, self._functions, function, self._target, part_path)
 
-    async def _send(self, part: str, offset: int, progress: Progress | None) -> ActionOutcome | None:
-        """Stream the bytes from ``offset`` on; return an Outcome if the host could not take them.
+    async def _send(self, part_path: str, offset: int, progress: Progress | None) -> ActionOutcome | None:
+        """Stream the bytes from ``offset`` on. Return a failure if the host could not write them, otherwise None.
 
-        Raises NoAnswerError if the stream is cut.
+        Raises SshError if the stream is interrupted.
         """
-        text = f"{self._functions}\n{call_line('receive', self._target.path, part, offset)}"
+        text = f"{self._functions}\n{call_line('receive', self._target.path, part_path, offset)}"
         async with self._shell.channel(text) as process:
             await self._stream(process, offset, progress)
             try:
@@ -109,12 +129,13 @@ class Pusher:
                 raise self._shell.broken(str(error)) from error
             exit_code = self._shell.exit_code(process)
         if exit_code and not stderr:
-            # Killed, or its part is gone: a later try or attempt has taken over, which the next `part` will show.
-            raise self._shell.broken(f"the receiver ended with {exit_code}")
+            # The receiver was killed or its partial file is gone, because a later try or attempt has taken over.
+            # The next call of `part` will report that.
+            raise self._shell.broken(f"the receiver exited with status {exit_code}")
         return failed(exit_code, stderr) if exit_code else None
 
     async def _stream(self, process: Process, offset: int, progress: Progress | None) -> None:
-        """Write until the source ends or the host stops listening; its exit status then says why."""
+        """Write until the source is exhausted or the receiver stops reading, in which case its exit status says why."""
         async for chunk in self._source.chunks(offset):
             try:
                 process.stdin.write(chunk)
@@ -131,9 +152,12 @@ class Pusher:
 async def ask_host(
     shell: Shell, functions: str, function: str, target: Target, part: str, *more: str
 ) -> Part | ActionOutcome:
-    """Call `part`, `drop`, `finish`, `store` or `adopt`. Raises NoAnswerError."""
-    place = (target.state, target.run, target.attempt, target.path, target.sha256, part, *more)
-    output = await shell.call(functions, function, *place, timeout_s=HASH_S)
+    """Call a function of host.sh that operates on a partial file: `part`, `drop`, `finish`, `store` or `adopt`.
+
+    Return the size and hash of the partial file, or the outcome of the push if it is over. Raises SshError.
+    """
+    arguments = (target.state, target.run, target.attempt, target.path, target.sha256, part, *more)
+    output = await shell.call(functions, function, *arguments, timeout_s=HASH_S)
     try:
         return parse_part(output.text)
     except ValueError:
@@ -141,14 +165,14 @@ async def ask_host(
 
 
 async def verified(source: PushSource, part: Part) -> int:
-    """Return how many of the arrived bytes can stay: all or none. Raises HostError."""
+    """Return the size of the partial file if it matches the start of the source, otherwise 0. Raises HostReadError."""
     if not 0 < part.size_bytes <= source.size_bytes:
         return 0
     return part.size_bytes if await source.sha256(part.size_bytes) == part.sha256 else 0
 
 
 def failed(exit_code: int | None, stderr: bytes) -> ActionOutcome:
-    """Return the outcome of a host that could not take the file, with its own words."""
-    said = stderr.decode("utf-8", "replace").strip()
-    why = "the disk is full" if "No space left" in said else said or f"exit status {exit_code}"
-    return ActionOutcome(ActionResult.FAILED, exit_code, log=said, detail=why)
+    """Return the outcome for a host that could not write the file, including the host's error message."""
+    message = stderr.decode("utf-8", "replace").strip()
+    reason = "the disk is full" if "No space left" in message else (message or f"exit status {exit_code}")
+    return ActionOutcome(ActionResult.FAILED, exit_code, log=message, detail=reason)

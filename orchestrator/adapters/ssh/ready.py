@@ -1,7 +1,7 @@
-"""Shells that wait on a host for their script.
+"""Shells that are started on a host in advance and wait for a script.
 
-SSH needs one round trip to open a session and one to start a command. With both done ahead, a call costs a single round
-trip, which is what counts on a bad line while the cluster is down.
+SSH needs one round trip to open a session and another to start a command. If both are done in advance, a call takes a
+single round trip. That shortens the cluster's downtime when the network is slow.
 """
 
 from __future__ import annotations
@@ -19,38 +19,38 @@ Process = asyncssh.SSHClientProcess[bytes]
 
 
 class ReadyShells:
-    """The waiting shells of one host. ``start`` starts another; it may raise NoAnswerError."""
+    """The shells that wait for a script on one host. ``start`` starts a new shell and may raise SshError."""
 
     def __init__(self, start: Callable[[], Awaitable[Process]]) -> None:
         self._start = start
-        self._kept = 0
-        self._coming: deque[asyncio.Task[Process]] = deque()
+        self._target_count = 0
+        self._shells: deque[asyncio.Task[Process]] = deque()
 
     def keep(self, number: int) -> None:
-        """From now on, keep that many shells waiting."""
-        self._kept = number
-        while len(self._coming) < self._kept:
-            self._coming.append(asyncio.ensure_future(self._start()))
+        """Keep ``count`` shells waiting from now on."""
+        self._target_count = number
+        while len(self._shells) < self._target_count:
+            self._shells.append(asyncio.ensure_future(self._start()))
 
     async def take(self) -> Process | None:
-        """Return a shell that waits; None if there is none. It is replaced at once."""
-        taken = None
-        while self._coming and taken is None:
+        """Return a waiting shell, or None if there is none, and start a replacement."""
+        shell = None
+        while self._shells and shell is None:
             with contextlib.suppress(NoAnswerError):
-                process = await self._coming.popleft()
-                taken = None if process.is_closing() else process  # its connection has broken
-        self.keep(self._kept)
-        return taken
+                process = await self._shells.popleft()
+                shell = None if process.is_closing() else process  # skip a shell whose connection has broken
+        self.keep(self._target_count)
+        return shell
 
     def drop(self) -> None:
-        """Keep none any more: a host may allow only a few sessions."""
-        self._kept = 0
-        while self._coming:
-            coming = self._coming.popleft()
-            coming.add_done_callback(_close)
-            coming.cancel()
+        """Close the waiting shells and stop replacing them, for example because the host allows only a few sessions."""
+        self._target_count = 0
+        while self._shells:
+            task = self._shells.popleft()
+            task.add_done_callback(_close_if_started)
+            task.cancel()
 
 
-def _close(started: asyncio.Future[Process]) -> None:
-    if not started.cancelled() and not started.exception():
-        started.result().close()
+def _close_if_started(task: asyncio.Future[Process]) -> None:
+    if not task.cancelled() and not task.exception():
+        task.result().close()

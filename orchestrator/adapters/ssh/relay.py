@@ -1,8 +1,8 @@
-"""Copies a file to several hosts along a chain: the laptop sends to the first, each host to the next.
+"""Copies a file to several hosts along a chain: the first host receives it, and each host forwards it to the next.
 
-Every host of a chain is controlled over its own connection, which also reports its progress; only the bytes flow
-from host to host (templates/relay.sh). Between two hosts they flow through OpenSSH, with a key that is created on
-the giver and never leaves it.
+The laptop controls each host of the chain over that host's own connection, which also carries the progress reports.
+Only the file's data flows from host to host (see templates/relay.sh). It is sent with OpenSSH, using a temporary key
+that is created on the sender and never leaves it.
 """
 
 from __future__ import annotations
@@ -36,13 +36,20 @@ from orchestrator.ports import HostReadError, TransferJob, TransferObserver
 log = logging.getLogger(__name__)
 
 READY_S = 30.0
+"""How long a host may take to become ready to receive."""
 GRACE_S = 2.0
-"""Bytes that a giver sent before it disappeared reach the next host within this time."""
+"""After a sender has failed, the bytes that it had already sent reach the next host within this time."""
 
 
 @dataclass(frozen=True, slots=True)
 class End:
-    """One host as the carrier sees it: its shell, the functions of `relay.sh`, the run of its last settle."""
+    """What a chain needs in order to run commands on one host.
+
+    Attributes:
+        functions: The shell code that defines the functions of host.sh and relay.sh.
+        state_dir: The directory on the host that holds the state of all runs.
+        run: The run that last settled (took over) the host.
+    """
 
     shell: Shell
     functions: str
@@ -52,7 +59,13 @@ class End:
 
 @dataclass(slots=True)
 class Carry:
-    """One chain in progress. ``parts`` has each host's part file; ``name`` makes the folders on the hosts unique."""
+    """The transfer of a file along one chain of hosts.
+
+    Attributes:
+        hosts: For each connected host, a function that returns its ``RelayHost``.
+        part_paths: The path of each host's partial file.
+        name: A unique name for this transfer's working directory on the hosts.
+    """
 
     ends: Mapping[str, Callable[[], End]]
     relay: Relay
@@ -62,189 +75,202 @@ class Carry:
     load: TransferJob
     witness: TransferObserver
     name: str
-    _keys: dict[str, str] = field(default_factory=dict)
-    _taking: dict[str, asyncio.Task[None]] = field(default_factory=dict)
-    _ready: dict[str, asyncio.Event] = field(default_factory=dict)
+    _public_keys: dict[str, str] = field(default_factory=dict)
+    _receiver_tasks: dict[str, asyncio.Task[None]] = field(default_factory=dict)
+    _ready_or_exited: dict[str, asyncio.Event] = field(default_factory=dict)
     _listening: set[str] = field(default_factory=set)
-    _complaints: dict[str, str] = field(default_factory=dict)
-    _head: asyncio.Future[Process] | None = None
+    _stderr_by_host: dict[str, str] = field(default_factory=dict)
+    _first_process: asyncio.Future[Process] | None = None
 
     async def run(self) -> None:
-        """Create the keys, let every host listen, then start the stream."""
-        self.chain = await self._with_keys()
+        """Create the temporary keys, start a receiver on every host, and send the file."""
+        self.chain = await self._create_keys()
         if self.chain.hosts:
-            await self._flow()
-        await self._forget_keys()
+            await self._transfer()
+        await self._delete_unused_keys()
 
-    async def _flow(self) -> None:
-        self._ready = {host: asyncio.Event() for host in self.chain.hosts}
-        self._head = asyncio.get_running_loop().create_future()
-        feeding: asyncio.Task[None] | None = None
+    async def _transfer(self) -> None:
+        self._ready_or_exited = {host: asyncio.Event() for host in self.chain.hosts}
+        self._first_process = asyncio.get_running_loop().create_future()
+        sender_task: asyncio.Task[None] | None = None
         try:
-            await self._listen()
-            feeding = asyncio.create_task(self._feed())
-            await asyncio.wait(self._taking.values())
+            await self._start_receivers()
+            sender_task = asyncio.create_task(self._send_to_first_host())
+            await asyncio.wait(self._receiver_tasks.values())
         finally:
-            tasks = (*self._taking.values(), *([feeding] if feeding else ()))
+            tasks = (*self._receiver_tasks.values(), *([sender_task] if sender_task else ()))
             for task in tasks:
                 task.cancel()
-            ends = await asyncio.gather(*tasks, return_exceptions=True)
-        for end in ends:
-            if isinstance(end, Exception):
-                raise end
+            results = await asyncio.gather(*tasks, return_exceptions=True)
+        for result in results:
+            if isinstance(result, Exception):
+                raise result
 
     # --- keys -------------------------------------------------------------------------------------------
 
-    async def _with_keys(self) -> Chain:
-        """Create a key for each link, on its giver. The chain ends before a host for which this fails."""
-        made = await asyncio.gather(*(self._make_key(*pair) for pair in self.chain.links))
-        missing = [taker for (_, taker), is_there in zip(self.chain.links, made, strict=True) if not is_there]
+    async def _create_keys(self) -> Chain:
+        """Create a key on the sender of each link. Return the chain, cut off at the first link for which that fails."""
+        created = await asyncio.gather(*(self._create_key(*pair) for pair in self.chain.links))
+        missing = [receiver for (_, receiver), has_key in zip(self.chain.links, created, strict=True) if not has_key]
         if not missing:
             return self.chain
         return replace(self.chain, hosts=self.chain.hosts[: self.chain.hosts.index(missing[0])])
 
-    async def _make_key(self, giver: str, taker: str) -> bool:
+    async def _create_key(self, sender: str, receiver: str) -> bool:
+        """Create the key for one link, and return whether that succeeded."""
         try:
-            output = await self._call(giver, "relay_key", pinned=f"taker {self._link(giver, taker).host_key}")
+            output = await self._call(sender, "relay_key", pinned=f"taker {self._link(sender, receiver).host_key}")
         except NoAnswerError as error:
-            return self._broken(giver, error.detail, taker)
+            self._report_link_failure(sender, error.detail, receiver)
+            return False
         for line in output.text.splitlines():
             key = line.removeprefix("key ").strip()
             if is_public_key(key):
-                self._keys[taker] = key
+                self._public_keys[receiver] = key
                 return True
-        return self._broken(giver, _said(output.stderr) or "it could not make a key", taker)
-
-    async def _forget_keys(self) -> None:
-        """Remove keys that no shell has used. If this is cut off, the next settle removes them."""
-        givers = [giver for giver, taker in self.chain.links if taker in self._keys]
-        with contextlib.suppress(NoAnswerError):
-            await asyncio.gather(*(self._call(giver, "forget_key") for giver in givers))
-
-    def _broken(self, giver: str, why: str, taker: str = "") -> bool:
-        """Report that a giver failed. The host that waits for it is cut off after the bytes in flight have arrived."""
-        taker = taker or self._next(giver)
-        self.witness.on_link_failed(giver, taker, why)
-        self._leave_behind(taker)
+        self._report_link_failure(
+            sender, _decode_stderr(output.stderr) or "the sender could not create a key", receiver
+        )
         return False
 
-    def _leave_behind(self, host: str) -> None:
-        if task := self._taking.get(host):
+    async def _delete_unused_keys(self) -> None:
+        """Delete the keys that no sender has used. If this fails, the next ``Remote.settle`` deletes them."""
+        senders = [sender for sender, receiver in self.chain.links if receiver in self._public_keys]
+        with contextlib.suppress(NoAnswerError):
+            await asyncio.gather(*(self._call(sender, "forget_key") for sender in senders))
+
+    def _report_link_failure(self, sender: str, reason: str, receiver: str = "") -> None:
+        """Report that a sender failed, and stop its receiver after the bytes in flight have arrived."""
+        receiver = receiver or self._next_host(sender)
+        self.witness.on_link_failed(sender, receiver, reason)
+        self._cancel_receiver_soon(receiver)
+
+    def _cancel_receiver_soon(self, host: str) -> None:
+        if task := self._receiver_tasks.get(host):
             asyncio.get_running_loop().call_later(GRACE_S, task.cancel)
 
-    # --- the hosts --------------------------------------------------------------------------------------
+    # --- receivers --------------------------------------------------------------------------------------
 
-    async def _take(self, host: str) -> None:
-        """Run one host of the chain from listening to its end. A failure is reported, or the host is planned again."""
-        stderr, handed_on = b"", False
+    async def _run_receiver(self, host: str) -> None:
+        """Run the receiver on one host until it exits.
+
+        If the receiver is interrupted, no outcome is reported, and the engine puts the host into a new chain.
+        """
+        stderr, forwarded = b"", False
         try:
-            async with self._channel(host, "take", **self._values_to_take(host)) as process:
-                if host == self.chain.hosts[0] and self._head:
-                    self._head.set_result(process)
-                handed_on = await self._hear(host, process)
+            async with self._open_channel(host, "take", **self._receiver_variables(host)) as process:
+                if host == self.chain.hosts[0] and self._first_process:
+                    self._first_process.set_result(process)
+                forwarded = await self._read_reports(host, process)
                 stderr = await last_words(process)
         except (NoAnswerError, asyncssh.Error, OSError) as error:
-            log.info("%s: cut: %s", host, error)
+            log.info("%s: the transfer was interrupted: %s", host, error)
         finally:
-            said = self._complaints[host] = _said(stderr)
-            self._ready[host].set()
-            if not handed_on:
-                self._leave_behind(self._next(host))
-        log.info("%s: %s", host, said or "has ended")
-        if "No space left" in said:
-            await self._ask(host, "drop")
+            message = self._stderr_by_host[host] = _decode_stderr(stderr)
+            self._ready_or_exited[host].set()
+            if not forwarded:
+                self._cancel_receiver_soon(self._next_host(host))
+        log.info("%s: %s", host, message or "the receiver has exited")
+        if "No space left" in message:
+            await self._call_part_function(host, "drop")
             self.witness.on_finished(host, failed(None, stderr))
 
-    def _values_to_take(self, host: str) -> dict[str, object]:
+    def _receiver_variables(self, host: str) -> dict[str, object]:
+        """Return the variables for `take`, the function of relay.sh that receives and forwards the file."""
         values: dict[str, object] = {"part": self.parts[host], "path": self.load.paths[host]}
         values |= {"size": self.load.source.size_bytes, "user": "", "keys": "", "line": "", "address": ""}
-        if (giver := self._giver(host)) != LAPTOP:
-            link = self._link(giver, host)
-            values |= {"user": link.login, "keys": link.keys, "line": self._keys[host]}
-        if (following := self._next(host)) in self._listening:
-            values |= _onward(self._link(host, following))
+        if (sender := self._previous_host(host)) != LAPTOP:
+            link = self._link(sender, host)
+            values |= {"user": link.login, "keys": link.keys, "line": self._public_keys[host]}
+        if (next_host := self._next_host(host)) in self._listening:
+            values |= _sender_variables(self._link(host, next_host))
         return values
 
-    async def _hear(self, host: str, process: Process) -> bool:
-        """Read a host's reports to their end; return whether it has passed everything on."""
-        handed_on = False
+    async def _read_reports(self, host: str, process: Process) -> bool:
+        """Handle a receiver's reports until its output ends. Return whether it forwarded all data to the next host."""
+        forwarded = False
         async for report in reports(process):
             match report:
                 case ["ready"]:
                     self._listening.add(host)
-                    self._ready[host].set()
+                    self._ready_or_exited[host].set()
                 case ["at", done]:
                     done_bytes = to_int(done)
                     if done_bytes > self.load.source.size_bytes:
-                        self._broken(self._giver(host), "more arrives than the file has", host)
+                        self._report_link_failure(
+                            self._previous_host(host), "more data arrived than the file contains", host
+                        )
                         raise NoAnswerError(Failure.TOO_LONG, f"{host} reports {done_bytes} bytes")
                     self.witness.on_progress(host, done_bytes)
                 case ["sum", sha256] if sha256 == self.load.sha256:
-                    outcome = await self._ask(host, "adopt")
+                    outcome = await self._call_part_function(host, "adopt")
                     if isinstance(outcome, ActionOutcome):
                         self.witness.on_finished(host, outcome)
-                case ["sum", sha256]:  # cut or damaged: `part` will show which, and where to resume
-                    log.info("%s: what has arrived so far has sha256 %s", host, sha256)
-                case ["gave", code, *why]:
-                    handed_on = code == "0"
-                    if not handed_on:
-                        self._broken(host, " ".join(why) or f"ssh ended with {code}")
-                case ["fenced", newer]:
-                    self.witness.on_finished(host, ActionOutcome(ActionResult.FENCED, detail=fenced(newer)))
-        return handed_on
+                case ["sum", sha256]:  # incomplete or corrupt; the next call of `part` shows where to resume
+                    log.info("%s: the data received so far has sha256 %s", host, sha256)
+                case ["gave", code, *message]:
+                    forwarded = code == "0"
+                    if not forwarded:
+                        self._report_link_failure(host, " ".join(message) or f"ssh exited with status {code}")
+                case ["fenced", newer_attempt]:
+                    self.witness.on_finished(host, ActionOutcome(ActionResult.FENCED, detail=fenced(newer_attempt)))
+        return forwarded
 
-    # --- the bytes --------------------------------------------------------------------------------------
+    # --- starting the stream ----------------------------------------------------------------------------
 
-    async def _listen(self) -> None:
-        """Start all hosts, the last one first: when a host listens, its predecessor logs in there.
+    async def _start_receivers(self) -> None:
+        """Start the receivers from last to first, because a host must be listening before its predecessor logs in.
 
-        Nobody sends to a host that is not ready in time.
+        A host that is not ready in time gets no data from its predecessor.
         """
         for host in reversed(self.chain.hosts):
-            self._taking[host] = asyncio.create_task(self._take(host))
+            self._receiver_tasks[host] = asyncio.create_task(self._run_receiver(host))
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(READY_S):
-                    await self._ready[host].wait()
-            if host not in self._listening and (giver := self._giver(host)) != LAPTOP:
-                self._broken(giver, f"{host} is not ready: {self._complaints.get(host) or 'no answer'}", host)
+                    await self._ready_or_exited[host].wait()
+            if host not in self._listening and (sender := self._previous_host(host)) != LAPTOP:
+                reason = self._stderr_by_host.get(host) or "no response"
+                self._report_link_failure(sender, f"{host} is not ready: {reason}", host)
 
-    async def _feed(self) -> None:
+    async def _send_to_first_host(self) -> None:
         if self.chain.giver != LAPTOP:
             if self.chain.hosts[0] in self._listening:
-                await self._give()
-        elif self._head and self._head.done():
-            await self._stream(self._head.result())
+                await self._send_from_master()
+        elif self._first_process and self._first_process.done():
+            await self._send_from_laptop(self._first_process.result())
 
-    async def _give(self) -> None:
-        """Let a master that has the file send it."""
-        giver, taker = self.chain.giver, self.chain.hosts[0]
-        why = "it ended too early"
+    async def _send_from_master(self) -> None:
+        """Make the master that has the whole file send it to the first host of the chain."""
+        sender, receiver = self.chain.giver, self.chain.hosts[0]
+        reason = "the sender exited too early"
         try:
-            values: dict[str, object] = {"path": self.load.paths[giver]}
-            async with self._channel(giver, "give", **values, **_onward(self._link(giver, taker))) as process:
+            values: dict[str, object] = {"path": self.load.paths[sender]}
+            async with self._open_channel(
+                sender, "give", **values, **_sender_variables(self._link(sender, receiver))
+            ) as process:
                 async for report in reports(process):
                     match report:
                         case ["gave", "0", *_]:
                             return
-                        case ["gave", code, *said]:
-                            why = " ".join(said) or f"ssh ended with {code}"
+                        case ["gave", code, *message]:
+                            reason = " ".join(message) or f"ssh exited with status {code}"
                 stderr = await last_words(process)
-                why = _said(stderr) or why
+                reason = _decode_stderr(stderr) or reason
         except (NoAnswerError, asyncssh.Error, OSError) as error:
-            why = str(error)
-        self._broken(giver, why, taker)
+            reason = str(error)
+        self._report_link_failure(sender, reason, receiver)
 
-    async def _stream(self, process: Process) -> None:
-        pace = Pace()
+    async def _send_from_laptop(self, process: Process) -> None:
+        tuner = Pace()
         try:
             packing = self.relay.packing
-            async for chunk, raw_bytes in packed(self.load.source, self.chain.offset, packing, pace):
+            async for chunk, raw_bytes in packed(self.load.source, self.chain.offset, packing, tuner):
                 began_s = time.monotonic()
                 await self.limit.wait(len(chunk))
                 process.stdin.write(chunk)
                 await process.stdin.drain()
                 now_s = time.monotonic()
-                pace.sent(len(chunk), raw_bytes, now_s - began_s, now_s)
+                tuner.sent(len(chunk), raw_bytes, now_s - began_s, now_s)
             process.stdin.write_eof()
         except HostReadError as error:
             log.info("the source failed: %s", error)
@@ -252,48 +278,49 @@ class Carry:
         except (asyncssh.Error, OSError) as error:
             log.info("the stream was interrupted: %s", error)
 
-    # --- what they are made of --------------------------------------------------------------------------
+    # --- helpers ----------------------------------------------------------------------------------------
 
-    def _next(self, host: str) -> str:
-        """Return the next host of the chain; empty for the last one."""
+    def _next_host(self, host: str) -> str:
+        """Return the host that follows this one in the chain, or an empty string for the last host."""
         return dict(zip((self.chain.giver, *self.chain.hosts), (*self.chain.hosts, ""), strict=True))[host]
 
-    def _giver(self, host: str) -> str:
+    def _previous_host(self, host: str) -> str:
         return (self.chain.giver, *self.chain.hosts)[self.chain.hosts.index(host)]
 
-    def _link(self, giver: str, taker: str) -> Link:
-        return self.relay.link(giver, taker)
+    def _link(self, sender: str, receiver: str) -> Link:
+        return self.relay.link(sender, receiver)
 
-    async def _ask(self, host: str, function: str) -> Part | ActionOutcome:
-        end = self.ends[host]()
-        target = Target(end.state, end.run, self.load.attempt, self.load.paths[host], self.load.sha256)
-        return await ask_host(end.shell, end.functions, function, target, self.parts[host])
+    async def _call_part_function(self, host: str, function: str) -> Part | ActionOutcome:
+        relay_host = self.ends[host]()
+        target = Target(relay_host.state, relay_host.run, self.load.attempt, self.load.paths[host], self.load.sha256)
+        return await ask_host(relay_host.shell, relay_host.functions, function, target, self.parts[host])
 
     async def _call(self, host: str, function: str, **values: object) -> Output:
-        text = script_stdin(self._text(host, function, values))
+        text = script_stdin(self._build_script(host, function, values))
         return await self.ends[host]().shell.ask_again(WAITING, text, timeout_s=MARK_S)
 
-    def _channel(self, host: str, function: str, **values: object) -> AbstractAsyncContextManager[Process]:
-        end = self.ends[host]()
-        return end.shell.channel(self._text(host, function, values))
+    def _open_channel(self, host: str, function: str, **values: object) -> AbstractAsyncContextManager[Process]:
+        relay_host = self.ends[host]()
+        return relay_host.shell.channel(self._build_script(host, function, values))
 
-    def _text(self, host: str, function: str, values: Mapping[str, object]) -> str:
-        end = self.ends[host]()
-        known: dict[str, object] = {
-            "state": end.state,
-            "run": end.run,
+    def _build_script(self, host: str, function: str, values: Mapping[str, object]) -> str:
+        """Return a script that defines the shell functions, sets the variables and calls ``function``."""
+        relay_host = self.ends[host]()
+        common_values: dict[str, object] = {
+            "state": relay_host.state,
+            "run": relay_host.run,
             "attempt": self.load.attempt,
             "offset": self.chain.offset,
             "packing": self.relay.packing,
-            "folder": f"{end.state}/{end.run}/relay.{self.name}",
+            "folder": f"{relay_host.state}/{relay_host.run}/relay.{self.name}",
         }
-        lines = (f"{name}={shlex.quote(str(value))}" for name, value in (known | dict(values)).items())
-        return "\n".join((end.functions, *lines, function))
+        lines = (f"{name}={shlex.quote(str(value))}" for name, value in (common_values | dict(values)).items())
+        return "\n".join((relay_host.functions, *lines, function))
 
 
-def _onward(link: Link) -> dict[str, object]:
+def _sender_variables(link: Link) -> dict[str, object]:
     return {"address": link.address, "port": link.port, "login": link.login}
 
 
-def _said(stderr: bytes) -> str:
+def _decode_stderr(stderr: bytes) -> str:
     return stderr.decode("utf-8", "replace").strip()

@@ -1,4 +1,4 @@
-"""One host over SSH: the adapter's side of `ports.Remote`."""
+"""Runs queries, actions and file transfers on one host over SSH."""
 
 from __future__ import annotations
 
@@ -39,99 +39,109 @@ log = logging.getLogger(__name__)
 
 
 class SshRemote:
-    """One host over SSH; implements ``Remote``."""
+    """The SSH implementation of ``ports.Remote``. ``templates`` maps the name of each script template to its text."""
 
     def __init__(self, host: Host, shell: Shell, texts: Mapping[str, str]) -> None:
         self._host = host
         self._shell = shell
         self._functions = "\n".join(texts[name] for name in FUNCTIONS)
-        self._relaying = texts["relay.sh"]
-        self._wrapper = texts["act.sh"]
+        self._relay_functions = texts["relay.sh"]
+        self._action_wrapper = texts["act.sh"]
         self._run = ""
         self._fenced_by = ""
         self._heartbeat: asyncio.Task[None] | None = None
 
     @property
     def name(self) -> str:
+        """The host's name in the inventory."""
         return self._host.name
 
     async def query(self, command: Command) -> Output:
+        """Run a read-only command, and repeat it if the connection breaks."""
         began_s = time.monotonic()
-        output = await self._look(self._stretched(command))
-        result = output.failure or f"exit {output.exit_code}"  # never its values or its output: they may hold secrets
+        output = await self._run_query(self._scale_timeout(command))
+        # Never log the command's values or its output, because they may contain secrets.
+        result = output.failure or f"exit {output.exit_code}"
         log.debug("%s: probe %s: %s after %.1f s", self.name, command.argv[0], result, time.monotonic() - began_s)
         return output
 
-    async def _look(self, command: Command) -> Output:
-        words, text = look_words(command)
+    async def _run_query(self, command: Command) -> Output:
+        argv, stdin = look_words(command)
         try:
             return await self._shell.ask_again(
-                words, text, as_root=command.as_root, timeout_s=command.timeout_s, file_bytes=command.file_bytes
+                argv, stdin, as_root=command.as_root, timeout_s=command.timeout_s, file_bytes=command.file_bytes
             )
         except NoAnswerError as error:
-            return await self._after_timeout(command) if error.failure is Failure.TIMEOUT else error.output()
+            return await self._diagnose_timeout(command) if error.failure is Failure.TIMEOUT else error.output()
 
-    async def _after_timeout(self, command: Command) -> Output:
-        """Tell a slow host from one that has become unreachable meanwhile, by a command that takes no time."""
+    async def _diagnose_timeout(self, command: Command) -> Output:
+        """Run `true` to find out whether the command was slow or the host has become unreachable."""
         try:
             await self._shell.ask(("true",), b"", as_root=command.as_root, timeout_s=self._shell.login_s, file_bytes=0)
         except NoAnswerError:
-            return Output(None, failure=Failure.UNREACHABLE, detail=f"{self.name}: the connection no longer answers")
+            return Output(None, failure=Failure.UNREACHABLE, detail=f"{self.name}: the connection stopped responding")
         detail = f"{self.name}: {' '.join(command.argv)} took longer than {command.timeout_s:g} s"
         return Output(None, failure=Failure.TIMEOUT, detail=detail, limit_s=command.timeout_s)
 
-    def _stretched(self, command: Command) -> Command:
-        """Apply `--host-timeout` to a command. A hook has the operator's own limit."""
+    def _scale_timeout(self, command: Command) -> Command:
+        """Apply `--host-timeout` to a command's timeout. A hook keeps the timeout that the operator gave it."""
         is_hook = command.argv[0] == "env"
         return command if is_hook else replace(command, timeout_s=command.timeout_s * self._shell.patience.factor)
 
     async def run_action(self, step: str, attempt: str, command: Command) -> ActionOutcome:
+        """Start one action, or reattach to it if it has already started, and wait for its outcome."""
         return (await self.run_actions(attempt, ((step, command),)))[0]
 
     async def run_actions(
         self, attempt: str, actions: Sequence[tuple[str, Command]], query: Command | None = None
     ) -> tuple[ActionOutcome, ...]:
-        actions, query = (
-            [(step, self._stretched(command)) for step, command in actions],
-            query and self._stretched(query),
-        )
-        values: list[object] = [self._host.paths.state, self._bound_run(), attempt, self._wrapper]
+        """Run the actions in order until one fails, and return the outcomes up to that one.
+
+        If all actions succeed, ``query`` runs in the same SSH call, and the last outcome carries its output.
+        """
+        actions = [(step, self._scale_timeout(command)) for step, command in actions]
+        query = self._scale_timeout(query) if query else None
+        values: list[object] = [self._host.paths.state, self._require_run(), attempt, self._action_wrapper]
         for step, command in actions:
             values += [step, math.ceil(command.timeout_s), int(command.leaves_daemon), run_text(command)]
-        give_up = time.monotonic() + sum(math.ceil(command.timeout_s) for _, command in actions) + GRACE_S
-        while time.monotonic() < give_up:
-            if ends := await self._join(values, query):
-                for (step, _), end in zip(actions, ends, strict=False):
-                    log.debug("%s: step %s: %s, exit %s", self.name, step, end.result, end.exit_code)
-                return ends
+        deadline_s = time.monotonic() + sum(math.ceil(command.timeout_s) for _, command in actions) + GRACE_S
+        while time.monotonic() < deadline_s:
+            if outcomes := await self._start_or_reattach(values, query):
+                for (step, _), outcome in zip(actions, outcomes, strict=False):
+                    log.debug("%s: step %s: %s, exit %s", self.name, step, outcome.result, outcome.exit_code)
+                return outcomes
         steps = " and ".join(step for step, _ in actions)
         detail = f"{self.name}: {steps} did not end within {GRACE_S:g} s after its time limit"
         return (ActionOutcome(ActionResult.LOST, detail=detail),)
 
-    async def _join(self, values: Sequence[object], look: Command | None) -> tuple[ActionOutcome, ...]:
-        """Start the acts, or join them, and wait for a while. Return how they ended; empty if they have not by then."""
+    async def _start_or_reattach(self, values: Sequence[object], query: Command | None) -> tuple[ActionOutcome, ...]:
+        """Start the actions or reattach to them, and wait for up to ``join_s``.
+
+        Return their outcomes, or an empty tuple if they are still running.
+        """
         if self._fenced_by:
             return (ActionOutcome(ActionResult.FENCED, detail=fenced(self._fenced_by)),)
         join_s = self._shell.patience.join_s
-        timeout_s = join_s + self._shell.patience.factor * SLACK_S + (look.timeout_s if look else 0)
-        after = look_after_acts(look) if look else ""
+        timeout_s = join_s + self._shell.patience.factor * SLACK_S + (query.timeout_s if query else 0)
+        after = look_after_acts(query) if query else ""
         try:
             output = await self._shell.call(self._functions, "act", join_s, *values, timeout_s=timeout_s, after=after)
-            ends = parse_acted(output)
+            outcomes = parse_acted(output)
         except NoAnswerError as error:
-            if look:  # perhaps only the look has failed: whoever needs it asks for it again
-                return await self._join(values, None)
+            if query:  # perhaps only the query failed; the caller runs it separately if it needs the output
+                return await self._start_or_reattach(values, None)
             return (ActionOutcome(ActionResult.LOST, detail=error.detail),)
         except ValueError as error:
             return (ActionOutcome(ActionResult.LOST, detail=f"{self.name}: {error}: {_stderr_text(output)}"),)
-        if ends and ends[-1].result is ActionResult.FAILED and ends[-1].exit_code is None:
-            said = _stderr_text(output)
-            return (*ends[:-1], replace(ends[-1], log=said, detail=f"{ends[-1].detail}: {said}"))
-        return ends
+        if outcomes and outcomes[-1].result is ActionResult.FAILED and outcomes[-1].exit_code is None:
+            stderr = _stderr_text(output)
+            return (*outcomes[:-1], replace(outcomes[-1], log=stderr, detail=f"{outcomes[-1].detail}: {stderr}"))
+        return outcomes
 
     async def push(
         self, source: PushSource, path: str, sha256: str, attempt: str, progress: Progress | None = None
     ) -> ActionOutcome:
+        """Copy a file to ``path`` on the host and verify its sha256. A copy with the wrong hash is deleted."""
         from orchestrator.adapters.ssh.push import Pusher, Target  # most commands transfer nothing
 
         if self._fenced_by:
@@ -140,16 +150,22 @@ class SshRemote:
             sha256 = sha256 or await source.sha256(source.size_bytes)
         except HostReadError as error:
             return ActionOutcome(ActionResult.FAILED, detail=str(error))
-        target = Target(self._host.paths.state, self._bound_run(), attempt, path, sha256)
+        target = Target(self._host.paths.state, self._require_run(), attempt, path, sha256)
         return await Pusher(self._shell, self._functions, source, target).push(progress)
 
     def end(self) -> End:
-        """Return what a chain needs of this host, after a settle."""
+        """Return what a transfer chain needs in order to use this host. Call ``settle`` first."""
         from orchestrator.adapters.ssh.relay import End
 
-        return End(self._shell, f"{self._functions}\n{self._relaying}", self._host.paths.state, self._bound_run())
+        return End(
+            self._shell, f"{self._functions}\n{self._relay_functions}", self._host.paths.state, self._require_run()
+        )
 
     async def read(self, path: str, max_bytes: int = MAX_OUTPUT_BYTES) -> AsyncIterator[bytes]:
+        """Yield the content of a file on the host.
+
+        Raises HostReadError if the file cannot be read to its end, or is larger than ``max_bytes``.
+        """
         try:
             async with self._shell.channel(call_line("exec", "cat", "--", path)) as process:
                 process.stdin.write_eof()
@@ -157,7 +173,7 @@ class SshRemote:
                     max_bytes -= len(chunk)
                     if max_bytes < 0:
                         raise HostReadError(
-                            f"{self.name}: {path} is longer than expected: it is growing, or the host lies"
+                            f"{self.name}: {path} is longer than expected: it is growing, or the host is faulty"
                         )
                     yield chunk
                 stderr = await self._shell.unless_stalled(last_words(process))
@@ -168,10 +184,15 @@ class SshRemote:
             raise HostReadError(f"{self.name}: cannot read {path}: {stderr.decode('utf-8', 'replace').strip()}")
 
     async def settle(self, run: str, attempt: str, wait_s: float) -> SettleResult:
+        """Take the host over for this attempt, and return the markers that the run's actions have left there.
+
+        This waits for up to ``wait_s`` for older actions to finish, and fences older attempts so that they cannot
+        change the host any more. It then starts a heartbeat, which shows other laptops that this attempt is alive.
+        """
         await self._stop_heartbeat()
         self._run, self._fenced_by = run, ""
-        place = (self._host.paths.state, run, attempt)
-        values = (*place, math.ceil(wait_s))
+        attempt_arguments = (self._host.paths.state, run, attempt)
+        values = (*attempt_arguments, math.ceil(wait_s))
         try:
             output = await self._shell.call(self._functions, "settle", *values, timeout_s=wait_s + SLACK_S)
             settled = parse_settle(output.text)
@@ -182,17 +203,20 @@ class SshRemote:
         self._fenced_by = settled.fenced_by
         if settled.ok:
             self._shell.keep_ready()
-            self._heartbeat = asyncio.create_task(self._beat(call_line("heartbeat", *place)))
+            self._heartbeat = asyncio.create_task(self._send_heartbeats(call_line("heartbeat", *attempt_arguments)))
         return settled
 
     def warm_up(self) -> None:
+        """Start shells in advance, so that the next call takes a single round trip."""
         self._shell.keep_ready()
 
     async def close(self) -> None:
+        """Stop the heartbeat and close the host's connections."""
         await self._stop_heartbeat()
         await self._shell.close()
 
-    def _bound_run(self) -> str:
+    def _require_run(self) -> str:
+        """Return the run for which the host was last settled. Raises RuntimeError if it has not been settled."""
         if not self._run:
             raise RuntimeError(f"{self.name}: a step or a push needs a settle first")
         return self._run
@@ -204,25 +228,25 @@ class SshRemote:
                 await self._heartbeat
             self._heartbeat = None
 
-    async def _beat(self, line: str) -> None:
-        """Send a line at each interval, over a new connection if one breaks, until a later attempt fences us."""
-        text = f"{self._functions}\n{line}"
-        every_s = self._shell.patience.heartbeat_s
+    async def _send_heartbeats(self, heartbeat_call: str) -> None:
+        """Send heartbeats until a later attempt fences this one, and reconnect if the connection breaks."""
+        script = f"{self._functions}\n{heartbeat_call}"
+        interval_s = self._shell.patience.heartbeat_s
         while not self._fenced_by:
             try:
-                async with self._shell.channel(text) as process:
+                async with self._shell.channel(script) as process:
                     while not self._fenced_by:
                         process.stdin.write(b"\n")
-                        async with asyncio.timeout(every_s):
-                            answer = (await process.stdout.readline()).decode("utf-8", "replace").split()
-                        if not answer:
+                        async with asyncio.timeout(interval_s):
+                            response = (await process.stdout.readline()).decode("utf-8", "replace").split()
+                        if not response:
                             raise self._shell.broken("the heartbeat's channel has closed")
-                        if answer[0] == "fenced":
-                            self._fenced_by = " ".join(answer[1:]) or "unknown"
-                        await asyncio.sleep(every_s)
+                        if response[0] == "fenced":
+                            self._fenced_by = " ".join(response[1:]) or "unknown"
+                        await asyncio.sleep(interval_s)
             except (NoAnswerError, asyncssh.Error, OSError) as error:
                 log.info("%s: heartbeat: %s", self.name, error)
-                await asyncio.sleep(min(1.0, every_s))
+                await asyncio.sleep(min(1.0, interval_s))
 
 
 def _stderr_text(output: Output) -> str:

@@ -1,7 +1,7 @@
-"""The route to a host: from the inventory first, then the operator's ssh_config, then the defaults.
+"""Computes the route to a host. Settings come from the inventory, then the operator's ssh_config, then the defaults.
 
-asyncssh alone would follow a ProxyJump of the ssh_config, but with a new connection to the bastion for every host,
-and with known hosts of its own choice. So the route, including bastions, is computed here.
+asyncssh on its own would follow a ProxyJump of the ssh_config, but it would open a new connection to the bastion for
+every host and choose the known_hosts files itself. The whole route, including bastions, is therefore computed here.
 """
 
 from __future__ import annotations
@@ -20,17 +20,27 @@ from orchestrator.errors import UsageError, suggest_external
 
 DEFAULT_PORT = 22
 SYSTEM_KNOWN_HOSTS = (Path("/etc/ssh/ssh_known_hosts"), Path("/etc/ssh/ssh_known_hosts2"))
-_MOST_JUMPS = 8
+_MAX_JUMPS = 8
 
 
 @dataclass(frozen=True, slots=True)
 class Endpoint:
-    """One sshd and how to log in to it. Equal endpoints share one connection.
+    """An sshd and the settings for logging in to it. Equal endpoints share one connection.
 
-    ``address`` is the host's name in the ssh_config; ``known_as`` is the name under which its host key is stored.
-    ``ciphers`` and ``host_key_algorithms`` are the ssh_config's, empty if it has none; ``settings`` has all its
-    options. Without ``keys`` the default files are tried; ``required_key`` is the inventory's, which must exist.
-    ``agent`` is the path of the ssh-agent's socket.
+    Attributes:
+        name: The name to use in messages.
+        address: The name or address under which the host is looked up in the ssh_config.
+        keys: The key files to offer. If there are none, the default files are tried.
+        configs: The ssh_config files that apply.
+        known_as: The name under which the host key is stored in known_hosts files.
+        host_key_algorithms: The ssh_config's HostKeyAlgorithms, or empty if it does not set them.
+        ciphers: The ssh_config's Ciphers, or empty if it does not set them.
+        pins: The host keys that the inventory pins.
+        via: The bastion through which the host is reached, if any.
+        required_key: The key file that the inventory names. Unlike other key files, it must exist.
+        agent: The path of the ssh-agent's socket.
+        proxy_passes_socket: The ssh_config's ProxyUseFdpass.
+        settings: All options that the ssh_config sets for the host.
     """
 
     name: str = field(compare=False)
@@ -59,23 +69,26 @@ class Endpoint:
 
 
 def route(host: Host, inventory: Inventory, resolver: Resolver | None = None) -> Endpoint:
-    """Return the route to a host, through the inventory's bastions or else the ssh_config's. Raises UsageError."""
+    """Return the endpoint of a host, with the bastions from the inventory or else from the ssh_config.
+
+    Raises UsageError.
+    """
     resolver = resolver or Resolver()
     via: Endpoint | None = None
     for bastion in inventory.jumps(host):
-        via = _declared(resolver, bastion, via)
-    return _declared(resolver, host, via)
+        via = _inventory_endpoint(resolver, bastion, via)
+    return _inventory_endpoint(resolver, host, via)
 
 
 def named(login: str) -> Endpoint:
-    """Return the route to ``[USER@]HOST[:PORT]``, as the ssh_config defines it. Raises UsageError."""
-    return _configured(Resolver(), parse_login(login), login, _configs(None), None, ())
+    """Return the endpoint for ``[USER@]HOST[:PORT]``, as the ssh_config defines it. Raises UsageError."""
+    return _ssh_config_endpoint(Resolver(), parse_login(login), login, _config_files(None), None, ())
 
 
-def _declared(resolver: Resolver, host: Host, via: Endpoint | None) -> Endpoint:
-    """Return a host of the inventory, whose settings override those of the ssh_config."""
+def _inventory_endpoint(resolver: Resolver, host: Host, via: Endpoint | None) -> Endpoint:
+    """Return the endpoint of an inventory host. The inventory's settings override those of the ssh_config."""
     login = Login(host.user or "", host.address, host.port)
-    endpoint = _configured(resolver, login, host.name, _configs(host.config), via, ())
+    endpoint = _ssh_config_endpoint(resolver, login, host.name, _config_files(host.config), via, ())
     key = str(Path(host.key).expanduser()) if host.key else ""
     return replace(
         endpoint,
@@ -86,10 +99,15 @@ def _declared(resolver: Resolver, host: Host, via: Endpoint | None) -> Endpoint:
     )
 
 
-def _configured(
-    resolver: Resolver, login: Login, name: str, configs: tuple[str, ...], via: Endpoint | None, seen: tuple[str, ...]
+def _ssh_config_endpoint(
+    resolver: Resolver,
+    login: Login,
+    name: str,
+    configs: tuple[str, ...],
+    via: Endpoint | None,
+    jumps_so_far: tuple[str, ...],
 ) -> Endpoint:
-    """Return an endpoint as the ssh_config alone defines it. ``seen`` are the ProxyJumps that have led here."""
+    """Return an endpoint as the ssh_config alone defines it. ``jumps_so_far`` are the ProxyJumps that led to it."""
     try:
         settings = resolver.settings(configs, login.address, login.user, login.port)
     except (ConfigParseError, OSError) as error:
@@ -99,17 +117,17 @@ def _configured(
         address=login.address,
         port=login.port or cast(int, settings.get("Port", DEFAULT_PORT)),
         user=login.user,
-        keys=_files(settings, "IdentityFile"),
+        keys=_option_files(settings, "IdentityFile"),
         configs=configs,
         known_as=cast(str, settings.get("HostKeyAlias") or settings.get("Hostname", login.address)),
         known_hosts=_known_hosts_files(settings),
         host_key_algorithms=cast(str, settings.get("HostKeyAlgorithms", "")),
         ciphers=cast(str, settings.get("Ciphers", "")),
         pins=(),
-        via=via or _proxy_jump(resolver, settings, configs, seen),
-        certificates=_files(settings, "CertificateFile"),
+        via=via or _proxy_jump(resolver, settings, configs, jumps_so_far),
+        certificates=_option_files(settings, "CertificateFile"),
         identities_only=bool(settings.get("IdentitiesOnly")),
-        agent=_agent(settings),
+        agent=_agent_socket(settings),
         proxy_command="" if via else cast(str, settings.get("ProxyCommand") or ""),
         proxy_passes_socket=bool(settings.get("ProxyUseFdpass")),
         connect_timeout_s=cast(int, settings.get("ConnectTimeout", 0)),
@@ -118,52 +136,53 @@ def _configured(
 
 
 def _proxy_jump(
-    resolver: Resolver, settings: SSHClientConfig, configs: tuple[str, ...], seen: tuple[str, ...]
+    resolver: Resolver, settings: SSHClientConfig, configs: tuple[str, ...], jumps_so_far: tuple[str, ...]
 ) -> Endpoint | None:
+    """Return the last bastion of the ProxyJump option, which is reached through the others, or None."""
     jumps = cast(str | None, settings.get("ProxyJump"))
     if not jumps or jumps.lower() == "none":
         return None
-    if len(seen) >= _MOST_JUMPS:
+    if len(jumps_so_far) >= _MAX_JUMPS:
         raise UsageError(
-            f"the ProxyJumps of the ssh_config form a circle: {' -> '.join(seen)}",
+            f"the ProxyJumps of the ssh_config form a cycle: {' -> '.join(jumps_so_far)}",
             suggest_external("${EDITOR:-vi}", str(configs[0])),
         )
     via: Endpoint | None = None
     for spec in map(str.strip, jumps.split(",")):
-        via = _configured(resolver, parse_login(spec), spec, configs, via, (*seen, spec))
+        via = _ssh_config_endpoint(resolver, parse_login(spec), spec, configs, via, (*jumps_so_far, spec))
     return via
 
 
-def _configs(declared: str | None) -> tuple[str, ...]:
+def _config_files(inventory_config: str | None) -> tuple[str, ...]:
     """Return the ssh_config files to read; if several set an option, the first one wins, as in OpenSSH."""
-    if declared == "none":
+    if inventory_config == "none":
         return ()
-    if declared is not None:
-        if not Path(declared).expanduser().is_file():
-            raise UsageError(f"{declared}: ssh_config file does not exist; correct `config:` in the inventory")
-        return (str(Path(declared).expanduser()),)
+    if inventory_config is not None:
+        if not Path(inventory_config).expanduser().is_file():
+            raise UsageError(f"{inventory_config}: ssh_config file does not exist; correct `config:` in the inventory")
+        return (str(Path(inventory_config).expanduser()),)
     return default_configs()
 
 
-def _files(settings: SSHClientConfig, option: str) -> tuple[str, ...]:
-    """Return an option's files, existing or not: OpenSSH skips a missing one."""
+def _option_files(settings: SSHClientConfig, option: str) -> tuple[str, ...]:
+    """Return the files that an option names. They need not exist, because OpenSSH skips missing files."""
     files = cast(list[str], settings.get(option, []))
     return tuple(dict.fromkeys(os.path.expanduser(file) for file in files))  # noqa: PTH111 - Path raises for `~nobody`
 
 
-def _agent(settings: SSHClientConfig) -> str:
-    """Return the path of the agent's socket, as in ssh_config(5), IdentityAgent; empty if there is none."""
+def _agent_socket(settings: SSHClientConfig) -> str:
+    """Return the path of the ssh-agent's socket (ssh_config(5), IdentityAgent), or an empty string if there is none."""
     agent = cast(str | None, settings.get("IdentityAgent", "SSH_AUTH_SOCK"))
     if agent is None:
         return ""
     if agent == "SSH_AUTH_SOCK" or agent.startswith("$"):
         return os.environ.get(agent.removeprefix("$"), "")
-    return os.path.expanduser(agent)  # noqa: PTH111 - see above
+    return os.path.expanduser(agent)  # noqa: PTH111 - Path raises for `~nobody`
 
 
 def _known_hosts_files(settings: SSHClientConfig) -> tuple[Path, ...]:
-    """Return the files that OpenSSH would read. ``none`` removes one; it never disables the check."""
-    own = settings.get("UserKnownHostsFile", ["~/.ssh/known_hosts", "~/.ssh/known_hosts2"])
-    everyones = settings.get("GlobalKnownHostsFile", [str(path) for path in SYSTEM_KNOWN_HOSTS])
-    files = (*cast(list[str], own), *cast(list[str], everyones))
+    """Return the known_hosts files that OpenSSH would read. A value of `none` never disables the key check."""
+    user_files = settings.get("UserKnownHostsFile", ["~/.ssh/known_hosts", "~/.ssh/known_hosts2"])
+    system_files = settings.get("GlobalKnownHostsFile", [str(path) for path in SYSTEM_KNOWN_HOSTS])
+    files = (*cast(list[str], user_files), *cast(list[str], system_files))
     return tuple(Path(file).expanduser() for file in files if file.lower() != "none")

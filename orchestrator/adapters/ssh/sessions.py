@@ -1,4 +1,4 @@
-"""Sessions on one host, over as many connections as its sshd asks for."""
+"""Opens SSH sessions on one host, and adds connections if its sshd limits the sessions per connection."""
 
 from __future__ import annotations
 
@@ -13,62 +13,70 @@ from orchestrator.adapters.ssh.ready import Process
 from orchestrator.core.model.outcome import Failure
 
 MOST_CONNECTIONS = 4
-"""To a host with one session a connection: a heartbeat, a transfer, and two questions meanwhile."""
+"""Enough for a heartbeat, a transfer and two queries on a host that allows only one session per connection."""
 
 
 class Sessions:
-    """Starts commands. ``refused`` is called if sshd refuses a session: it should end sessions that only wait."""
+    """Starts commands on one host, each in its own SSH session.
+
+    ``on_refused`` is called when sshd refuses a session. It should close idle sessions.
+    """
 
     def __init__(self, line: Connection, patience: Timeouts, refused: Callable[[], None]) -> None:
-        self._first = line
-        self._lines = [line]
-        self._most = MOST_CONNECTIONS
-        self._patience = patience
-        self._refused = refused
+        self._first_connection = line
+        self._connections = [line]
+        self._max_connections = MOST_CONNECTIONS
+        self._timeouts = patience
+        self._on_refused = refused
 
     async def start(self, command_line: str) -> Process:
-        """Start a command. If sshd refuses, try the connections in turn: a session may have ended meanwhile.
+        """Start a command and return its process.
 
-        Raises NoAnswerError, or asyncssh's errors.
+        If sshd refuses the session, try the connections in turn, because another session may have ended in the
+        meantime. Raises SshError or one of asyncssh's errors.
         """
-        give_up, turn = time.monotonic() + self._patience.unanswered_s, 0
+        deadline_s, turn = time.monotonic() + self._timeouts.unanswered_s, 0
         while True:
-            line = self._lines[turn % len(self._lines)]
+            connection = self._connections[turn % len(self._connections)]
             turn += 1
-            if (connection := await self._connection(line)) is None:
+            if (client := await self._connect(connection)) is None:
                 continue
             try:
-                async with asyncio.timeout(self._patience.connect_timeout_s):
-                    return await connection.create_process(command_line, encoding=None)
+                async with asyncio.timeout(self._timeouts.connect_timeout_s):
+                    return await client.create_process(command_line, encoding=None)
             except asyncssh.ChannelOpenError:
-                self._refused()
-                if connection.is_closed() or time.monotonic() > give_up:
+                self._on_refused()
+                if client.is_closed() or time.monotonic() > deadline_s:
                     raise
             except TimeoutError as error:
-                line.abort()
-                name = line.endpoint.name
-                raise NoAnswerError(Failure.UNREACHABLE, f"{name}: the connection no longer answers") from error
-            if turn >= len(self._lines) and len(self._lines) < self._most:
-                self._lines.append(line.another())
+                connection.abort()
+                name = connection.endpoint.name
+                raise NoAnswerError(Failure.UNREACHABLE, f"{name}: the connection stopped responding") from error
+            if turn >= len(self._connections) and len(self._connections) < self._max_connections:
+                self._connections.append(connection.another())
             else:
                 await asyncio.sleep(0.05)
 
-    async def _connection(self, line: Connection) -> asyncssh.SSHClientConnection | None:
-        """Return a line's connection; None if the host allows no more of them. Raises NoAnswerError for the first."""
+    async def _connect(self, connection: Connection) -> asyncssh.SSHClientConnection | None:
+        """Return the open asyncssh connection, or None if the host does not accept an additional connection.
+
+        Raises SshError if the first connection fails.
+        """
         try:
-            return await line.connection()
+            return await connection.connection()
         except NoAnswerError:
-            if line is self._first:
+            if connection is self._first_connection:
                 raise
-            if line in self._lines:
-                self._lines.remove(line)
-            self._most = len(self._lines)
+            if connection in self._connections:
+                self._connections.remove(connection)
+            self._max_connections = len(self._connections)
             return None
 
     def abort(self) -> None:
-        """Drop connections that do not answer."""
-        for line in self._lines:
-            line.abort()
+        """Drop all connections without waiting for the host."""
+        for connection in self._connections:
+            connection.abort()
 
     async def close(self) -> None:
-        await asyncio.gather(*(line.close() for line in self._lines))
+        """Close all connections."""
+        await asyncio.gather(*(connection.close() for connection in self._connections))

@@ -1,4 +1,4 @@
-"""A shell on one host: runs command lines over its connection, and turns a login into root."""
+"""Runs commands on one host over its SSH connection, with sudo if the login user is not root."""
 
 from __future__ import annotations
 
@@ -31,16 +31,20 @@ from orchestrator.core.timeouts import LOGIN_S
 from orchestrator.parse_limit import TOO_HEAVY, WEIGHT_MAX, weight
 
 MOST_CHANNELS = 8
+"""The limit on concurrent commands on one host. By default sshd allows ten sessions (sshd_config(5), MaxSessions)."""
 READY = 3
-"""Concurrent sessions on one connection, and shells that wait for the next calls. sshd refuses the eleventh session by
-default (sshd_config(5), MaxSessions). Starting a shell takes two round trips, a call one: with three, none is
-waited for, even if two calls begin together."""
+"""How many shells are started in advance to wait for the next calls.
 
-# What sudo is tried with is what we run: a password that it does not ask for would be the shell's first command.
-_WHO = """
+Starting a shell takes two round trips and a call takes one. With three shells, no call has to wait for one, even if two
+calls start together.
+"""
+
+# Test sudo with the very command that is run later, `sh -s`. If sudo needed no password for that command and we sent
+# one, the shell would run the password as its first command.
+_DETECT_SUDO = """
 who=$(id -u)
 echo "$who"
-if [ "$who" = 0 ]; then echo root # and no line of sudo's in every host's log
+if [ "$who" = 0 ]; then echo root # skip sudo, which would add a line to every host's log
 elif ! command -v sudo >/dev/null; then echo missing
 elif refusal=$(LC_ALL=C sudo -k -n sh -s </dev/null 2>&1); then echo free
 else
@@ -55,26 +59,30 @@ _PROMPT = b"orchestrator-password:"
 _CHECK_PASSWORD = f"env LC_ALL=C sudo -k -S -p {_PROMPT.decode()} sh -c exit"
 
 _NO_RIGHTS = re.compile(r"not in the sudoers|not allowed to|may not run")
+"""Matches the errors of sudo and sudo-rs when the password was right, but the user may not run the command."""
 _WRONG_PASSWORD = re.compile(r"incorrect (password|authentication)|Authentication failed")
-"""How sudo and sudo-rs refuse a login whose password was right, and one whose password was wrong."""
+"""Matches the errors of sudo and sudo-rs when the password was wrong."""
 
-_MOST_BREAKS = 5
+_MAX_TRIES = 5
 
 T = TypeVar("T")
 Authenticate = Callable[[str, Callable[[str], Awaitable[None]]], Awaitable[None]]
-"""Takes a login name and a function that tries a password; see ``PasswordGate.authenticate``."""
+"""A callback that takes a user name and a function that tries a password; see ``PasswordGate.authenticate``."""
 
 
 class Become(Enum):
-    """How this login becomes root."""
+    """How the login user becomes root. The value is the prefix for command lines."""
 
-    NOTHING = ""  # it is root already, or needs no root
+    NOTHING = ""  # the user is already root, or does not need to be
     FREE = "sudo -n "
     PASSWORD = "sudo -k -S -p '' "  # noqa: S105 - the password is sent on standard input, before everything else
 
 
 class Shell:
-    """Runs command lines on one host, over a line that is reopened when it breaks."""
+    """Runs commands on one host, and reopens the connection when it breaks.
+
+    ``authenticate`` supplies the sudo password. It is None if no password is available.
+    """
 
     def __init__(self, line: Connection, patience: Timeouts, authenticate: Authenticate | None) -> None:
         self.line = line
@@ -84,8 +92,8 @@ class Shell:
         self._become = Become.NOTHING
         self._password = b""
         self._channels = asyncio.Semaphore(MOST_CHANNELS)
-        self._ready = ReadyShells(lambda: self._begin(WAITING))
-        self._sessions = Sessions(line, patience, self._ready.drop)
+        self._ready_shells = ReadyShells(lambda: self._start_process(WAITING))
+        self._sessions = Sessions(line, patience, self._ready_shells.drop)
 
     @property
     def login_s(self) -> float:
@@ -93,13 +101,13 @@ class Shell:
         return self.patience.factor * LOGIN_S
 
     async def find_root(self, sudo: Sudo) -> None:
-        """Find out, once, how this login becomes root. Raises NoAnswerError if it cannot.
+        """Find out how the login user becomes root, and remember it. Raises SshError if the user cannot become root.
 
-        A login named root is trusted: if it lacks a right, the first look at the host will show that.
+        A user named root is not tested. If that user lacks a permission, the first query on the host will show it.
         """
         if sudo is Sudo.NEVER or self.line.login == "root":
             return
-        output = await self.ask_again(WAITING, script_stdin(_WHO), as_root=False, timeout_s=self.login_s)
+        output = await self.ask_again(WAITING, script_stdin(_DETECT_SUDO), as_root=False, timeout_s=self.login_s)
         match output.text.split():
             case ["0", _]:
                 return
@@ -107,85 +115,92 @@ class Shell:
                 self._become = Become.FREE
             case [_, "password"]:
                 if self._authenticate is None:
-                    raise self._refused("sudo needs a password, but none was given")
+                    raise self._sudo_error("sudo needs a password, but none was given")
                 await self._authenticate(self.line.login, self._try_password)
             case [_, "requiretty"]:
-                raise self._refused(
+                raise self._sudo_error(
                     "sudo requires a terminal (requiretty), which would corrupt transferred files;"
                     f" add `Defaults:{self.line.login} !requiretty` with visudo, or log in as root"
                 )
             case [_, "missing"]:
-                raise self._refused("this login is not root, and sudo is not installed")
+                raise self._sudo_error("this login is not root, and sudo is not installed")
             case _:
-                raise self._no_shell(output.stdout + output.stderr)
+                raise self._no_shell_error(output.stdout + output.stderr)
 
     async def _try_password(self, password: str) -> None:
-        """Send the password once and nothing after it: sudo would read each further line as another attempt.
+        """Test a sudo password, and keep it for later commands if sudo accepts it.
 
-        Raises WrongPasswordError, or NoAnswerError if the password is not to blame.
+        The password is sent once, with nothing after it, because sudo would read each further line as another attempt.
+        Raises WrongPasswordError, or SshError if the failure has another cause.
         """
-        name, line = self.line.endpoint.name, password.encode() + b"\n"
+        name, password_line = self.line.endpoint.name, password.encode() + b"\n"
         try:
-            with _errors_as_no_answer(self.line):
+            with _convert_connection_errors(self.line):
                 process = await self._sessions.start(_CHECK_PASSWORD)
                 with contextlib.closing(process):
                     async with asyncio.timeout(self.login_s):
-                        stderr = await _answer_one_prompt(process, line)
+                        stderr = await _answer_one_prompt(process, password_line)
         except TimeoutError as error:
-            why = f"sudo took longer than {self.login_s:g} s to check the password"
-            raise NoAnswerError(Failure.TIMEOUT, f"{name}: {why}") from error
+            reason = f"sudo took longer than {self.login_s:g} s to check the password"
+            raise NoAnswerError(Failure.TIMEOUT, f"{name}: {reason}") from error
         if stderr is None or _WRONG_PASSWORD.search(stderr):
             raise WrongPasswordError(f"{name}: sudo refused the password of {self.line.login}")
         exit_code = self.exit_code(process)
         if exit_code and not _NO_RIGHTS.search(stderr):
             raise WrongPasswordError(f"{name}: sudo refused the password of {self.line.login}: {stderr}")
-        self._password, self._become = line, Become.PASSWORD
-        if exit_code:  # the sudoers may allow our shell only with its usual arguments
+        self._password, self._become = password_line, Become.PASSWORD
+        if exit_code:  # sudoers forbids the test command, but may still allow `sh -s`
             await self.ask_again(("true",), timeout_s=self.login_s)
 
     def keep_ready(self) -> None:
         """Keep shells waiting from now on, so that a call costs one round trip instead of three."""
-        self._ready.keep(READY)
+        self._ready_shells.keep(READY)
 
     async def close(self) -> None:
-        self._ready.drop()
+        """Close the waiting shells and the connections."""
+        self._ready_shells.drop()
         await self._sessions.close()
 
     @contextlib.asynccontextmanager
     async def channel(self, text: str) -> AsyncIterator[Process]:
-        """Run a script as root, with open pipes. Raises NoAnswerError if the connection cannot carry it."""
+        """Start a script as root, and yield its process so that the caller can stream its input and output.
+
+        Raises SshError if the script cannot be started or the connection stops responding.
+        """
         async with self._channels:
-            ready = await self._ready.take()
-            process = ready or await self._begin(WAITING)
+            ready_shell = await self._ready_shells.take()
+            process = ready_shell or await self._start_process(WAITING)
             try:
-                with _errors_as_no_answer(self.line):
+                with _convert_connection_errors(self.line):
                     process.stdin.write(open_stdin(text))
-                    await self._has_begun(process, self.patience.connect_timeout_s if ready else self.login_s)
+                    await self._wait_for_start_marker(
+                        process, self.patience.connect_timeout_s if ready_shell else self.login_s
+                    )
                 yield process
             except TimeoutError as error:
-                raise self.broken("the connection no longer answers") from error
+                raise self.broken("the connection stopped responding") from error
             finally:
-                process.channel.abort()  # `close` would wait for a host that reads nothing
+                process.channel.abort()  # `close` would hang if the host does not read its input
 
-    async def _has_begun(self, process: Process, alive_s: float) -> None:
-        """Drop what was printed before the script. Raises NoAnswerError if it does not begin within that time."""
+    async def _wait_for_start_marker(self, process: Process, start_timeout_s: float) -> None:
+        """Discard all output up to the start marker. Raises SshError if the marker does not arrive in time."""
         for stream in (process.stdout, process.stderr):
             try:
-                async with asyncio.timeout(alive_s):
+                async with asyncio.timeout(start_timeout_s):
                     await stream.readuntil(RUNS.encode())
             except TimeoutError as error:
-                raise self._silent() from error
+                raise self._abort_unresponsive() from error
             except asyncio.IncompleteReadError as error:
-                said = error.partial + await asyncio.wait_for(last_words(process), alive_s)
-                raise self._not_begun(process, said) from error
+                output = error.partial + await asyncio.wait_for(last_words(process), start_timeout_s)
+                raise self._start_error(process, output) from error
 
-    async def _begin(self, words: Sequence[str], *, as_root: bool = True) -> Process:
-        """Start a command, as root if need be. Raises NoAnswerError."""
+    async def _start_process(self, argv: Sequence[str], *, as_root: bool = True) -> Process:
+        """Start a command, with sudo if it must run as root and the login user is not root. Raises SshError."""
         become = self._become if as_root else Become.NOTHING
         if become is Become.PASSWORD and self._password_refusal:
-            raise self._refused(self._password_refusal)
-        with _errors_as_no_answer(self.line):
-            process = await self._sessions.start(become.value + shlex.join(words))
+            raise self._sudo_error(self._password_refusal)
+        with _convert_connection_errors(self.line):
+            process = await self._sessions.start(become.value + shlex.join(argv))
             if become is Become.PASSWORD:
                 process.stdin.write(self._password)
         return process
@@ -193,65 +208,75 @@ class Shell:
     async def ask(
         self, words: Sequence[str], text: bytes, *, as_root: bool, timeout_s: float, file_bytes: int
     ) -> Output:
-        """Run a command to its end, once. Raises NoAnswerError (unreachable, sudo, or timeout)."""
+        """Run a command once and return its output.
+
+        If the command prints a file, ``file_bytes`` is the file's maximum size. With 0, the usual limits on output
+        apply. Raises SshError if the host is unreachable, sudo refuses, the command times out or prints too much.
+        """
         async with self._channels:
-            ready = await self._ready.take() if as_root else None
-            process = ready or await self._begin(WAITING, as_root=as_root)
-            alive_s = self.patience.connect_timeout_s if ready else None
+            ready_shell = await self._ready_shells.take() if as_root else None
+            process = ready_shell or await self._start_process(WAITING, as_root=as_root)
+            start_timeout_s = self.patience.connect_timeout_s if ready_shell else None
             try:
-                with _errors_as_no_answer(self.line):
+                with _convert_connection_errors(self.line):
                     async with asyncio.timeout(timeout_s):
                         send(process, marked(words, text))
-                        return await self._answer(process, file_bytes, alive_s, as_root=as_root)
+                        return await self._read_output(process, file_bytes, start_timeout_s, as_root=as_root)
             except TimeoutError as error:
-                what = f"{shlex.join(words[:6])} took longer than {timeout_s:g} s"
-                raise NoAnswerError(Failure.TIMEOUT, f"{self.line.endpoint.name}: {what}") from error
+                reason = f"{shlex.join(words[:6])} took longer than {timeout_s:g} s"
+                raise NoAnswerError(Failure.TIMEOUT, f"{self.line.endpoint.name}: {reason}") from error
             finally:
                 process.close()
 
-    async def _answer(self, process: Process, file_bytes: int, alive_s: float | None, *, as_root: bool) -> Output:
-        """Read all that a command says. Its first word must come within ``alive_s``.
+    async def _read_output(
+        self, process: Process, file_bytes: int, start_timeout_s: float | None, *, as_root: bool
+    ) -> Output:
+        """Read a command's whole output. The first bytes must arrive within ``start_timeout_s``.
 
-        What stands before its mark is not its own. Without a mark it has not begun: that alone decides, for sudo also
-        warns of things that do no harm, such as a host's name that does not resolve.
+        Output before the start marker is discarded, because login scripts and sudo may print. Only a missing marker
+        means that the command did not start: sudo also prints harmless warnings, for example if the host's name does
+        not resolve.
         """
-        streams = read_marked(process.stdout, file_bytes or MAX_OUTPUT_BYTES), self._read_stderr(process, alive_s)
-        (before, answer), (warned, errors) = await asyncio.gather(*streams)
+        streams = (
+            read_marked(process.stdout, file_bytes or MAX_OUTPUT_BYTES),
+            self._read_stderr(process, start_timeout_s),
+        )
+        (login_output, stdout), (warnings, stderr) = await asyncio.gather(*streams)
         await process.wait_closed()
-        if answer is None:
-            raise self._not_begun(process, before + warned, as_root=as_root)
-        if not file_bytes and weight(answer) > WEIGHT_MAX:
+        if stdout is None:
+            raise self._start_error(process, login_output + warnings, as_root=as_root)
+        if not file_bytes and weight(stdout) > WEIGHT_MAX:
             raise NoAnswerError(Failure.TOO_LONG, f"{self.line.endpoint.name}: {TOO_HEAVY}")
-        return Output(self.exit_code(process), answer, errors or b"")
+        return Output(self.exit_code(process), stdout, stderr or b"")
 
-    async def _read_stderr(self, process: Process, alive_s: float | None) -> tuple[bytes, bytes | None]:
+    async def _read_stderr(self, process: Process, start_timeout_s: float | None) -> tuple[bytes, bytes | None]:
         try:
-            async with asyncio.timeout(alive_s):
-                first = await process.stderr.read(PIECE_BYTES)
+            async with asyncio.timeout(start_timeout_s):
+                first_chunk = await process.stderr.read(PIECE_BYTES)
         except TimeoutError as error:
-            raise self._silent() from error
-        return await read_marked(process.stderr, WORDS_BYTES, first)
+            raise self._abort_unresponsive() from error
+        return await read_marked(process.stderr, WORDS_BYTES, first_chunk)
 
-    def _silent(self) -> NoAnswerError:
-        """Drop connections that do not answer."""
-        self._ready.drop()  # or else sudo takes that long to start them
+    def _abort_unresponsive(self) -> NoAnswerError:
+        """Drop the unresponsive connections, and return the error to raise."""
+        self._ready_shells.drop()  # the cause may also be that sudo is slow to start these shells
         self._sessions.abort()
-        return self.broken("the connection no longer answers")
+        return self.broken("the connection stopped responding")
 
-    def _not_begun(self, process: Process, said: bytes, *, as_root: bool = True) -> NoAnswerError:
-        """Return why a host has not started our shell."""
+    def _start_error(self, process: Process, output: bytes, *, as_root: bool = True) -> NoAnswerError:
+        """Return an error that explains why the host did not start the shell."""
         if process.returncode is None or process.returncode < 0:
-            return self.broken("the connection broke before the command began")
+            return self.broken("the connection broke before the command started")
         if not as_root or self._become is Become.NOTHING:
-            return self._no_shell(said)
-        lines = said.decode("utf-8", "replace").strip().splitlines() or ["sudo did not start the command"]
-        if _WRONG_PASSWORD.search(lines[-1]):  # it has changed; sending it again would lock the account
+            return self._no_shell_error(output)
+        lines = output.decode("utf-8", "replace").strip().splitlines() or ["sudo did not start the command"]
+        if _WRONG_PASSWORD.search(lines[-1]):  # the password has changed; sending it again would lock the account
             self._password_refusal = f"sudo refused the password of {self.line.login}"
-        return self._refused(lines[-1])  # the last line sums up the others
+        return self._sudo_error(lines[-1])  # the last line sums up the others
 
-    def _no_shell(self, said: bytes) -> NoAnswerError:
-        why = said.decode("utf-8", "replace").strip()
-        return NoAnswerError(Failure.LOGIN, f"{self.line.endpoint.name}: no shell for this login: {why}")
+    def _no_shell_error(self, output: bytes) -> NoAnswerError:
+        reason = output.decode("utf-8", "replace").strip()
+        return NoAnswerError(Failure.LOGIN, f"{self.line.endpoint.name}: no shell for this login: {reason}")
 
     async def ask_again(
         self,
@@ -262,33 +287,34 @@ class Shell:
         timeout_s: float,
         file_bytes: int = 0,
     ) -> Output:
-        """Run a command like ``ask``, and repeat it over a new connection if one breaks."""
-        for _ in range(_MOST_BREAKS):
+        """Run a command like ``run_once``, and repeat it over a new connection if the connection breaks."""
+        for _ in range(_MAX_TRIES):
             try:
                 return await self.ask(words, text, as_root=as_root, timeout_s=timeout_s, file_bytes=file_bytes)
             except NoAnswerError as error:
                 if not is_worth_retrying(error):
                     raise
             await self.line.reopen()
-        raise self.broken(f"the connection broke {_MOST_BREAKS} times")
+        raise self.broken(f"the connection broke {_MAX_TRIES} times")
 
     async def call(self, functions: str, name: str, *values: object, timeout_s: float, after: str = "") -> Output:
-        """Call one of host.sh's functions as root, and then run ``after``; repeat both if the connection breaks.
+        """Call a function of host.sh as root, then run the shell code ``after``. Repeat both if the connection breaks.
 
-        ``timeout_s`` is well above the time limit of the function itself.
+        ``functions`` is the shell code that defines the function. ``timeout_s`` must be well above the function's own
+        time limit, because a timeout is treated as a broken connection.
         """
         text = script_stdin(f"{functions}\n{call_line(name, *values)}\n{after}")
-        for _ in range(_MOST_BREAKS):
+        for _ in range(_MAX_TRIES):
             try:
                 return await self.ask_again(WAITING, text, timeout_s=timeout_s)
             except NoAnswerError as error:
                 if error.failure is not Failure.TIMEOUT:
                     raise
             self._sessions.abort()
-        raise self.broken(f"no answer to {name}")
+        raise self.broken(f"no response to {name}")
 
     async def unless_stalled(self, piece: Awaitable[T]) -> T:
-        """Wait until one piece of a file has moved. Raises NoAnswerError if that takes too long."""
+        """Await the transfer of one chunk of a file, and return its result. Raises SshError if it takes too long."""
         try:
             async with asyncio.timeout(self.patience.stalled_s):
                 return await piece
@@ -296,27 +322,31 @@ class Shell:
             raise self.broken(f"no data for {self.patience.stalled_s:g} s") from error
 
     def exit_code(self, process: Process) -> int:
-        """Return a process's exit status; 128 + the signal's number as in a shell. Raises NoAnswerError without one."""
+        """Return a process's exit status. As in a shell, it is 128 plus the signal number if a signal killed it.
+
+        Raises SshError if the connection broke before the status arrived.
+        """
         if process.returncode is None:
             raise self.broken("the connection broke before the command ended")
         return process.returncode if process.returncode >= 0 else 128 - process.returncode
 
     def broken(self, why: str) -> NoAnswerError:
+        """Return an error that reports the host as unreachable for the given reason."""
         return NoAnswerError(Failure.UNREACHABLE, f"{self.line.endpoint.name}: {why}")
 
-    def _refused(self, why: str) -> NoAnswerError:
-        return NoAnswerError(Failure.SUDO, f"{self.line.endpoint.name}: {why}")
+    def _sudo_error(self, reason: str) -> NoAnswerError:
+        return NoAnswerError(Failure.SUDO, f"{self.line.endpoint.name}: {reason}")
 
 
 async def _answer_one_prompt(process: Process, password: bytes) -> str | None:
-    """Give sudo a password and return its stderr; None if it prompts again. Raises TooLongError."""
+    """Send a password to sudo and return sudo's stderr, or None if sudo prompts again. Raises OutputTooLongError."""
     with contextlib.suppress(BrokenPipeError):
         process.stdin.write(password)
     stderr = b""
-    while piece := await process.stderr.read(PIECE_BYTES):
-        stderr += piece
+    while chunk := await process.stderr.read(PIECE_BYTES):
+        stderr += chunk
         if stderr.count(_PROMPT) > 1:
-            # PAM would count the end of the input as a second failure. sshd before 7.9 ignores the signal.
+            # Kill sudo, because PAM would count end of input as a second failure. sshd before 7.9 ignores the signal.
             with contextlib.suppress(OSError):
                 process.kill()
             return None
@@ -327,21 +357,21 @@ async def _answer_one_prompt(process: Process, password: bytes) -> str | None:
 
 
 def send(process: Process, data: bytes) -> None:
-    """Write all of a command's input. If the command has ended meanwhile, its exit status says why."""
+    """Write a command's whole input and close it. If the command has already exited, its exit status says why."""
     with contextlib.suppress(BrokenPipeError):
         process.stdin.write(data)
         process.stdin.write_eof()
 
 
 @contextlib.contextmanager
-def _errors_as_no_answer(line: Connection) -> Iterator[None]:
-    """Turn asyncssh's errors for a broken connection into NoAnswerError."""
+def _convert_connection_errors(connection: Connection) -> Iterator[None]:
+    """Convert asyncssh's errors for a broken connection to SshError."""
     try:
         yield
     except TimeoutError:
         raise
     except TooLongError as error:
-        raise NoAnswerError(Failure.TOO_LONG, f"{line.endpoint.name}: {error}") from error
+        raise NoAnswerError(Failure.TOO_LONG, f"{connection.endpoint.name}: {error}") from error
     except (asyncssh.Error, OSError) as error:
-        why = str(error) or type(error).__name__
-        raise NoAnswerError(Failure.UNREACHABLE, f"{line.endpoint.name}: {why}") from error
+        reason = str(error) or type(error).__name__
+        raise NoAnswerError(Failure.UNREACHABLE, f"{connection.endpoint.name}: {reason}") from error

@@ -1,0 +1,1 @@
+"""Plans how a file gets from the laptop or one master to all masters."""

@@ -1,9 +1,8 @@
-"""In which order hosts pass a file to one another. Pure.
+"""Decides the order in which hosts forward a file to one another.
 
-A chain starts at a giver: a master that has the whole file, or the laptop. Each host passes what arrives to the
-next one at once, so the laptop's link carries one copy, however many masters there are. A host that resumes a
-transfer receives everything from its resume point on, so all hosts of a chain start from the offset of the host
-that has least.
+A chain starts at a sender, which is the laptop or a master that has the whole file. Each host forwards the data to the
+next host as it arrives, so the laptop uploads one copy however many masters there are. All hosts of a chain receive the
+same bytes, so a resumed chain starts at the offset of the host that has received the least.
 """
 
 from __future__ import annotations
@@ -12,21 +11,28 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
 LAPTOP = ""
-"""The giver's name when a chain starts at the laptop."""
+"""The name of the sender when a chain starts at the laptop."""
 
 NEAR = 0.02
-"""The largest distance between hosts of one chain from the laptop, as a part of the file: that much is sent twice
-to one of them. A cut transfer leaves them within a few megabytes; a host that is further behind gets the rest
-from a master."""
+"""How far a host may lag behind the first host of a chain from the laptop and still join it, as a fraction of the file.
 
-LATE_S, LATE = 5.0, 0.25
-"""How much later than its predecessor a host may finish: in seconds, or as a part of the predecessor's time."""
+Up to this much is sent twice to one of the hosts. An interrupted transfer leaves the hosts within a few megabytes of
+each other. A host that is further behind gets the rest from a master.
+"""
+
+LATE_S = 5.0
+"""A host is never considered slow until its predecessor has had the whole file for this long."""
+LATE_FRACTION = 0.25
+"""A host may also lag behind its predecessor by this fraction of the time that the predecessor needed."""
 
 
 @dataclass(frozen=True, slots=True)
 class Chain:
-    """One chain: ``giver`` sends to the first of ``hosts``, that one to the second, and so on, each from byte
-    ``offset``."""
+    """A series of hosts along which a file is forwarded.
+
+    ``sender`` sends to the first of ``hosts``, the first sends to the second, and so on. The stream starts at byte
+    ``offset`` of the file.
+    """
 
     giver: str
     hosts: tuple[str, ...]
@@ -34,18 +40,22 @@ class Chain:
 
     @property
     def links(self) -> tuple[tuple[str, str], ...]:
-        """The (giver, taker) pairs among the masters."""
+        """The (sender, receiver) pairs of the chain in which the sender is a master."""
         pairs = zip((self.giver, *self.hosts), self.hosts, strict=False)
         return tuple(pair for pair in pairs if pair[0] != LAPTOP)
 
 
 @dataclass(frozen=True, slots=True)
 class TransferState:
-    """The state of a transfer.
+    """The state of a transfer, from which the next chains are planned.
 
-    ``have`` holds the hosts that wait for bytes, in the inventory's order, with the bytes they have; ``filling``
-    the hosts that a chain fills now; ``whole`` the hosts with the whole file. ``links`` are the pairs of masters of
-    which the first can send to the second. ``slow`` hosts have delayed others.
+    Attributes:
+        size_bytes: The size of the file.
+        received_bytes: For each host that waits for a chain, in inventory order, how many bytes it already has.
+        receiving: The hosts that are in a running chain.
+        complete: The hosts that have the whole file.
+        links: The (sender, receiver) pairs of masters in which the first can send to the second.
+        slow: The hosts that have delayed others.
     """
 
     size_bytes: int
@@ -57,61 +67,66 @@ class TransferState:
 
 
 def next_chains(now: TransferState) -> tuple[Chain, ...]:
-    """Return the chains to start now. A host that can later get the file from a master waits for that."""
-    reached = {taker for _, taker in now.links}
-    left = sorted(now.have, key=lambda host: (host in now.slow, -now.have[host], host in reached))
+    """Return the chains to start now.
+
+    A host that can get the file from a master later waits for that master, instead of getting it from the laptop.
+    """
+    receivers = {receiver for _, receiver in now.links}
+    remaining = sorted(now.have, key=lambda host: (host in now.slow, -now.have[host], host in receivers))
     chains: list[Chain] = []
-    for giver in now.whole:
-        if hosts := _linked_series(giver, left, now.links):
-            chains.append(_make_chain(giver, hosts, now))
-            left = [host for host in left if host not in hosts]
-    left = _unlinked(left, now.filling.union(*(chain.hosts for chain in chains)), now.links)
-    while left:
-        head, *others = left
-        near = [host for host in others if now.have[head] - now.have[host] <= NEAR * now.size_bytes]
-        hosts = (head, *_linked_series(head, near, now.links))
+    for sender in now.whole:
+        if hosts := _follow_links(sender, remaining, now.links):
+            chains.append(_make_chain(sender, hosts, now))
+            remaining = [host for host in remaining if host not in hosts]
+    remaining = _hosts_without_link(remaining, now.filling.union(*(chain.hosts for chain in chains)), now.links)
+    while remaining:
+        head, *others = remaining
+        nearby = [host for host in others if now.have[head] - now.have[host] <= NEAR * now.size_bytes]
+        hosts = (head, *_follow_links(head, nearby, now.links))
         chains.append(_make_chain(LAPTOP, hosts, now))
-        left = _unlinked([host for host in others if host not in hosts], frozenset(hosts), now.links)
+        remaining = _hosts_without_link([host for host in others if host not in hosts], frozenset(hosts), now.links)
     return tuple(chains)
 
 
 def first_chains(hosts: Sequence[str], links: frozenset[tuple[str, str]], giver: str = LAPTOP) -> tuple[Chain, ...]:
-    """Return the chains when no host has any part of the file yet, except the giver if it is one of the hosts."""
-    have = {host: 0 for host in hosts if host != giver}
-    whole = () if giver == LAPTOP else (giver,)
-    return next_chains(TransferState(size_bytes=1, have=have, whole=whole, links=links))
+    """Return the chains for a new transfer, in which only ``sender`` has any part of the file."""
+    received_bytes = {host: 0 for host in hosts if host != giver}
+    complete = () if giver == LAPTOP else (giver,)
+    return next_chains(TransferState(size_bytes=1, have=received_bytes, whole=complete, links=links))
 
 
 def held_up(chain: Chain, whole_for_s: Mapping[str, float], took_s: Mapping[str, float]) -> str:
-    """Return the host that delays those behind it; empty if there is none.
+    """Return the host that delays the hosts after it in the chain, or an empty string if there is none.
 
-    ``whole_for_s`` maps the hosts with the whole file to the seconds since they had it; ``took_s`` maps them to the
-    seconds that they needed. A host that still lacks the file long after its predecessor got it is the slow one; the
-    hosts behind it only wait.
+    A host is slow if it still lacks the file long after its predecessor has received all of it. The hosts after it are
+    only waiting.
+
+    For each host that has the whole file, ``complete_for_s`` is the time since it finished, and ``took_s`` is how long
+    its transfer took.
     """
-    for before, host in zip(chain.hosts, chain.hosts[1:-1], strict=False):
+    for predecessor, host in zip(chain.hosts, chain.hosts[1:-1], strict=False):
         if host in whole_for_s:
             continue
-        late_s = whole_for_s.get(before, 0.0)
-        return host if late_s > max(LATE_S, LATE * took_s.get(before, 0.0)) else ""
+        lag_s = whole_for_s.get(predecessor, 0.0)
+        return host if lag_s > max(LATE_S, LATE_FRACTION * took_s.get(predecessor, 0.0)) else ""
     return ""
 
 
-def _make_chain(giver: str, hosts: tuple[str, ...], now: TransferState) -> Chain:
-    return Chain(giver, hosts, min(now.have[host] for host in hosts))
+def _make_chain(sender: str, hosts: tuple[str, ...], state: TransferState) -> Chain:
+    return Chain(sender, hosts, min(state.have[host] for host in hosts))
 
 
-def _linked_series(giver: str, hosts: Sequence[str], links: frozenset[tuple[str, str]]) -> tuple[str, ...]:
-    """Return the longest series of hosts behind the giver in which each is linked to the one before it."""
-    found: list[str] = []
+def _follow_links(sender: str, hosts: Sequence[str], links: frozenset[tuple[str, str]]) -> tuple[str, ...]:
+    """Return the hosts of a chain from the sender, adding the first linked host each time until there is none."""
+    series: list[str] = []
     while True:
-        last = found[-1] if found else giver
-        following = next((host for host in hosts if host not in found and (last, host) in links), None)
-        if following is None:
-            return tuple(found)
-        found.append(following)
+        last = series[-1] if series else sender
+        next_host = next((host for host in hosts if host not in series and (last, host) in links), None)
+        if next_host is None:
+            return tuple(series)
+        series.append(next_host)
 
 
-def _unlinked(hosts: Sequence[str], givers: frozenset[str], links: frozenset[tuple[str, str]]) -> list[str]:
-    """Return the hosts to which none of the givers can send."""
-    return [host for host in hosts if not any((giver, host) in links for giver in givers)]
+def _hosts_without_link(hosts: Sequence[str], senders: frozenset[str], links: frozenset[tuple[str, str]]) -> list[str]:
+    """Return the hosts to which none of the senders has a link."""
+    return [host for host in hosts if not any((sender, host) in links for sender in senders)]

@@ -1,7 +1,8 @@
-"""Which masters can pass a file to which, and how it is compressed on the way. Pure.
+"""Determines which masters can send a file to which others, and which compression they use.
 
-The links are found before anything changes: the giver reads the taker's host key over its own network, and it must
-be the key that the laptop knows; and the taker's sshd must accept a key with a forced command.
+The links between masters are found before anything is changed on the hosts. A link has two conditions. The host key
+that the sender sees when it contacts the receiver must be the key that the laptop knows. The receiver's sshd must also
+accept a key with a forced command.
 """
 
 from __future__ import annotations
@@ -18,12 +19,14 @@ from orchestrator.core.transfer.chains import LAPTOP, first_chains
 from orchestrator.frozen import Frozen
 
 _PUBLIC_KEY = re.compile(r"ssh-ed25519 [A-Za-z0-9+/]{68}")
-UNSAID = "its answer does not mention its sshd"
+UNSAID = "the host reported nothing about its sshd"
+"""The reason why a host cannot receive from other masters, if its output gives none."""
 GIVES_WITH = frozenset(("ssh", "ssh-keygen", "ssh-keyscan"))
+"""The executables that a master needs in order to send to another master."""
 
 
 class Packing(StrEnum):
-    """How the bytes are compressed: with the best program that every master has."""
+    """The compression of a transfer. The best one that every master supports is used."""
 
     ZSTD = "zstd"
     GZIP = "gzip"
@@ -31,10 +34,16 @@ class Packing(StrEnum):
 
 
 class Link(Frozen):
-    """A way from one master to another.
+    """An SSH route over which one master can send a file to another.
 
-    ``giver`` reaches ``taker``'s sshd at ``address`` and ``port``, and sees ``host_key`` there (`ssh-ed25519 ...`).
-    ``login`` is the user whose authorized_keys file, ``keys``, gets a temporary line.
+    Attributes:
+        giver: The master that sends.
+        taker: The master that receives.
+        address: The address at which the sender reaches the receiver's sshd.
+        port: The port of that sshd.
+        login: The user as whom the sender logs in.
+        keys: The path of that user's authorized_keys file, to which a temporary key is added.
+        host_key: The receiver's host key, such as `ssh-ed25519 AAAA...`.
     """
 
     giver: str
@@ -47,7 +56,13 @@ class Link(Frozen):
 
 
 class Relay(Frozen):
-    """How the masters can pass files on. ``refused`` says, for every master that no other can send to, why."""
+    """How the masters can forward files to one another.
+
+    Attributes:
+        packing: The compression to use.
+        links: The routes over which one master can send to another.
+        refused: For each master to which no other master can send, the reason.
+    """
 
     packing: Packing = Packing.NONE
     links: tuple[Link, ...] = ()
@@ -55,32 +70,40 @@ class Relay(Frozen):
 
     @property
     def pairs(self) -> frozenset[tuple[str, str]]:
+        """The (sender, receiver) pair of each link."""
         return frozenset((link.giver, link.taker) for link in self.links)
 
     @property
     def order(self) -> tuple[str, ...]:
-        """The masters that take part, in the inventory's order."""
+        """The masters that have a link, in inventory order."""
         return tuple(dict.fromkeys(name for link in self.links for name in (link.giver, link.taker)))
 
     def link(self, giver: str, taker: str) -> Link:
-        """Return the link between these two. Raises KeyError."""
+        """Return the link from ``sender`` to ``receiver``. Raises KeyError if there is none."""
         for link in self.links:
             if (link.giver, link.taker) == (giver, taker):
                 return link
-        raise KeyError(f"{giver} sends nothing to {taker}")
+        raise KeyError(f"there is no link from {giver} to {taker}")
 
 
 def is_public_key(text: str) -> bool:
-    """Whether a giver's answer is one key and nothing else: the taker's authorized_keys gets it in a line."""
+    """Return whether the text is exactly one ed25519 public key.
+
+    The text comes from the sender and is written to the receiver's authorized_keys file, so it must hold nothing else.
+    """
     return bool(_PUBLIC_KEY.fullmatch(text))
 
 
 @dataclass(frozen=True, slots=True)
 class TransferFacts:
-    """One master's answer to `observe/transfer.sh`.
+    """What `observe/transfer.sh` reports about one master.
 
-    ``sees`` maps another master's name, address and port to the host key shown there. ``closed`` says why a login
-    with a temporary key would fail; it is empty if it would work.
+    Attributes:
+        executables: The relevant executables that are installed.
+        login: The user as whom other masters can log in.
+        authorized_keys: The path of that user's authorized_keys file.
+        login_problem: Why a login with a temporary key would fail, or empty if it would work.
+        peer_host_keys: The host key that this master sees at each (name, address, port) of the other masters.
     """
 
     programs: frozenset[str]
@@ -91,22 +114,22 @@ class TransferFacts:
 
 
 def parse_transfer_facts(text: str) -> TransferFacts:
-    """Parse the answer of `observe/transfer.sh`; unknown lines are ignored."""
-    programs: set[str] = set()
-    sees: dict[tuple[str, str, int], str] = {}
+    """Parse the output of `observe/transfer.sh`. Unknown lines are ignored."""
+    executables: set[str] = set()
+    peer_host_keys: dict[tuple[str, str, int], str] = {}
     login = keys = ""
-    closed = UNSAID
+    login_problem = UNSAID
     for line in text.splitlines():
         match line.split():
-            case ["has", program]:
-                programs.add(program)
+            case ["has", executable]:
+                executables.add(executable)
             case ["keys", login, keys]:
-                closed = ""
-            case ["closed", *why]:
-                closed = " ".join(why)
+                login_problem = ""
+            case ["closed", *reason]:
+                login_problem = " ".join(reason)
             case ["sees", name, address, port, kind, key]:
-                sees[name, address, to_int(port)] = f"{kind} {key}"
-    return TransferFacts(frozenset(programs), login, keys, closed, sees)
+                peer_host_keys[name, address, to_int(port)] = f"{kind} {key}"
+    return TransferFacts(frozenset(executables), login, keys, login_problem, peer_host_keys)
 
 
 def key_kind(key: str) -> str:
@@ -118,74 +141,102 @@ def key_kind(key: str) -> str:
 def relay_of(
     facts: Mapping[str, TransferFacts], places: Mapping[str, Sequence[tuple[str, int]]], keys: Mapping[str, str]
 ) -> Relay:
-    """Find the links between the masters.
+    """Find the links between the masters, and choose the compression.
 
-    ``places`` are the addresses and ports at which each may be reached, the best first; ``keys`` are the host keys
-    that the laptop knows, `ssh-ed25519 AAAA...`.
+    All arguments are keyed by master. ``addresses`` has the (address, port) pairs at which the master may be reachable,
+    best first. ``host_keys`` has the host key that the laptop knows, such as `ssh-ed25519 AAAA...`.
     """
     links = [
         link
-        for giver in facts
-        for taker in facts
-        if giver != taker and (link := _link(giver, taker, facts, places[taker], keys[taker]))
+        for sender in facts
+        for receiver in facts
+        if sender != receiver and (link := _find_link(sender, receiver, facts, places[receiver], keys[receiver]))
     ]
-    programs = frozenset.intersection(*(it.programs for it in facts.values())) if facts else frozenset()
-    packing = next((packing for packing in (Packing.ZSTD, Packing.GZIP) if packing in programs), Packing.NONE)
-    reached = {link.taker for link in links}
-    refused = {name: _refusal(name, facts, places[name]) for name in facts if name not in reached and len(facts) > 1}
+    common_executables = (
+        frozenset.intersection(*(host_facts.programs for host_facts in facts.values())) if facts else frozenset()
+    )
+    packing = next((packing for packing in (Packing.ZSTD, Packing.GZIP) if packing in common_executables), Packing.NONE)
+    receivers = {link.taker for link in links}
+    refused = {
+        name: _explain_missing_link(name, facts, places[name])
+        for name in facts
+        if name not in receivers and len(facts) > 1
+    }
     return Relay(packing=packing, links=tuple(links), refused=refused)
 
 
-def _link(
-    giver: str, taker: str, facts: Mapping[str, TransferFacts], places: Sequence[tuple[str, int]], key: str
+def _find_link(
+    sender: str,
+    receiver: str,
+    facts_by_host: Mapping[str, TransferFacts],
+    addresses: Sequence[tuple[str, int]],
+    host_key: str,
 ) -> Link | None:
-    taking = facts[taker]
-    if taking.closed or not facts[giver].programs >= GIVES_WITH or not key:
+    receiver_facts = facts_by_host[receiver]
+    if receiver_facts.closed or not facts_by_host[sender].programs >= GIVES_WITH or not host_key:
         return None
-    for address, port in places:
-        if facts[giver].sees.get((taker, address, port)) == key:
+    for address, port in addresses:
+        if facts_by_host[sender].sees.get((receiver, address, port)) == host_key:
             return Link(
-                giver=giver, taker=taker, address=address, port=port, login=taking.login, keys=taking.keys, host_key=key
+                giver=sender,
+                taker=receiver,
+                address=address,
+                port=port,
+                login=receiver_facts.login,
+                keys=receiver_facts.keys,
+                host_key=host_key,
             )
     return None
 
 
-def _refusal(taker: str, facts: Mapping[str, TransferFacts], places: Sequence[tuple[str, int]]) -> str:
-    others = {name: it for name, it in facts.items() if name != taker}
-    if facts[taker].closed:
-        return facts[taker].closed
-    if not any(it.programs >= GIVES_WITH for it in others.values()):
+def _explain_missing_link(
+    receiver: str, facts_by_host: Mapping[str, TransferFacts], addresses: Sequence[tuple[str, int]]
+) -> str:
+    """Return why no other master can send to the receiver."""
+    others = {name: host_facts for name, host_facts in facts_by_host.items() if name != receiver}
+    if facts_by_host[receiver].closed:
+        return facts_by_host[receiver].closed
+    if not any(host_facts.programs >= GIVES_WITH for host_facts in others.values()):
         return (
             f"{', '.join(others)} has no OpenSSH client"
             if len(others) == 1
             else "no other master has an OpenSSH client"
         )
-    seen = [it.sees[taker, *place] for it in others.values() for place in places if (taker, *place) in it.sees]
-    if seen:
+    peer_host_keys = [
+        host_facts.sees[receiver, *address_and_port]
+        for host_facts in others.values()
+        for address_and_port in addresses
+        if (receiver, *address_and_port) in host_facts.sees
+    ]
+    if peer_host_keys:
         return "the other masters see a different host key there than this laptop"
-    where = ", ".join(dict.fromkeys(f"{address}:{port}" for address, port in places))
-    return f"the other masters cannot reach its sshd at {where}"
+    locations = ", ".join(dict.fromkeys(f"{address}:{port}" for address, port in addresses))
+    return f"the other masters cannot reach its sshd at {locations}"
 
 
 def relay_note(relay: Relay, masters: Sequence[str], giver: str = LAPTOP) -> str:
-    """Describe how the snapshot reaches all masters. ``giver`` is the master that already has it, if any."""
+    """Describe how the snapshot gets to all masters. ``sender`` is the master that already has it, if any."""
     chains = first_chains(masters, relay.pairs, giver)
-    handed_on = [" -> ".join((chain.giver or "this laptop", *chain.hosts)) for chain in chains if chain.links]
-    straight = [host for chain in chains if not chain.links for host in chain.hosts]
-    packed = "uncompressed" if relay.packing is Packing.NONE else f"compressed with {relay.packing}"
+    forwarded = [" -> ".join((chain.giver or "this laptop", *chain.hosts)) for chain in chains if chain.links]
+    direct_hosts = [host for chain in chains if not chain.links for host in chain.hosts]
+    compression = "uncompressed" if relay.packing is Packing.NONE else f"compressed with {relay.packing}"
     notes = []
-    if handed_on:
-        notes.append(f"forwarded while it arrives, {packed}, with keys made for this transfer: {'; '.join(handed_on)}")
-    if straight:
-        whys: dict[str, list[str]] = {}
-        for host in straight:
-            whys.setdefault(relay.refused.get(host, ""), []).append(host)
-        taking = [f"{', '.join(hosts)}{f' ({why})' if why else ''}" for why, hosts in whys.items()]
-        notes.append(f"directly from this laptop, {packed}, to {'; '.join(taking)}")
+    if forwarded:
+        notes.append(
+            f"forwarded while it arrives, {compression}, with keys made for this transfer: {'; '.join(forwarded)}"
+        )
+    if direct_hosts:
+        hosts_by_reason: dict[str, list[str]] = {}
+        for host in direct_hosts:
+            hosts_by_reason.setdefault(relay.refused.get(host, ""), []).append(host)
+        host_groups = [
+            f"{', '.join(hosts)}{f' ({reason})' if reason else ''}" for reason, hosts in hosts_by_reason.items()
+        ]
+        notes.append(f"directly from this laptop, {compression}, to {'; '.join(host_groups)}")
     return "; ".join(notes)
 
 
 def copies_sent(relay: Relay | None, masters: Sequence[str], giver: str = LAPTOP) -> int:
-    """Return how many copies of the file cross the laptop's link."""
+    """Return how many copies of the file the laptop has to upload."""
     links = relay.pairs if relay else frozenset()
     return sum(chain.giver == LAPTOP for chain in first_chains(masters, links, giver))

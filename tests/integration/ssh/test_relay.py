@@ -338,7 +338,7 @@ async def test_receiver_that_cannot_listen_reports_its_own_reason(site: RelaySit
 async def test_slow_host_does_not_delay_others(site: RelaySite, monkeypatch: pytest.MonkeyPatch) -> None:
     path = write_sample_file(site.directory / "source", 20_000_000)
     monkeypatch.setattr(chains, "LATE_S", 3.0)
-    monkeypatch.setattr(chains, "LATE", 0.0)
+    monkeypatch.setattr(chains, "LATE_FRACTION", 0.0)
 
     def suspend_reader() -> None:
         (reader,) = paths_below(site.directory / "two", "reader")
