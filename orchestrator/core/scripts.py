@@ -1,4 +1,4 @@
-"""The texts that hosts run, rendered from `templates/`. Pure: sources in, texts out."""
+"""Rendering of the shell scripts that hosts run, from the templates in `templates/`."""
 
 from __future__ import annotations
 
@@ -14,18 +14,21 @@ if TYPE_CHECKING:
 
 FOLDER = "host/"
 INCLUDED = "lib/"
-"""The folder of texts that scripts include: they do not run alone."""
+"""The directory of fragments that scripts include. A fragment does not run on its own."""
 RELEASED = "released/"
-"""The folder with one list per release: the sha256 of each of its rendered scripts, as sha256sum prints them."""
+"""The directory with one file per release, which lists the sha256 of each rendered script in sha256sum's format."""
 FUNCTIONS = ("host/lib/forget.sh", "host/lib/is_trusted.sh", "host.sh")
-"""The templates with the shell functions that settle a host and start its acts, in their order."""
+"""The templates with the shell functions that fence older attempts and start actions, in the order of loading."""
 _INCLUDE = re.compile(r'{% include "([^"]+)" %}')
-"""All that these templates need. Jinja would take as long to compile them as a login takes."""
+"""The only template syntax that the scripts use. Compiling them with Jinja would take as long as an SSH login."""
 
 
 class Scripts(Mapping[str, str]):
-    """Every script for a host, by its file name, with what it includes put in its place. Each is rendered when it is
-    asked for first: all of them take longer than anything else that a command does before it logs in."""
+    """A mapping from the file name of each host script to its text, with includes expanded.
+
+    A script is rendered on first access. Rendering all of them would be the slowest thing that a command does before it
+    logs in.
+    """
 
     def __init__(self, templates: Mapping[str, str]) -> None:
         self._templates = templates
@@ -41,14 +44,14 @@ class Scripts(Mapping[str, str]):
         return self._texts[name]
 
     def is_ours(self, name: str, text: str) -> bool:
-        """Return whether this release, or an earlier one, has that script under that name."""
+        """Return whether this release or an earlier one has exactly this script under this name."""
         if self.get(name) == text:
             return True
         line = f"{hashlib.sha256(text.encode(errors='replace')).hexdigest()}  {name}"
         return any(line in sums.splitlines() for path, sums in self._templates.items() if path.startswith(RELEASED))
 
     def _render(self, name: str) -> str:
-        return _INCLUDE.sub(lambda found: self._render(found[1]), self._templates[name])
+        return _INCLUDE.sub(lambda match: self._render(match[1]), self._templates[name])
 
     def __iter__(self) -> Iterator[str]:
         return iter(self._names)
@@ -58,15 +61,15 @@ class Scripts(Mapping[str, str]):
 
 
 def calls_of(phases: Iterable[Phase]) -> Iterator[Exec | Script]:
-    """Every program and script that these phases run on hosts, to look or to act; without the operator's hooks."""
+    """Yield every command and script that the phases run on hosts, except the operator's hooks."""
     for phase in phases:
         probes = [phase.requires, phase.barrier]
         probes += [probe for step in phase.steps for probe in (step.requires, step.done_if)]
-        yield from (look.call for probe in probes if probe for look in probe.looks)
+        yield from (query.call for probe in probes if probe for query in probe.looks)
         yield from (step.act for step in phase.steps if isinstance(step.act, Exec | Script))
 
 
 def used_by(phases: Iterable[Phase], scripts: Mapping[str, str]) -> dict[str, str]:
-    """Those of the scripts that a plan's phases name: a plan carries all that it runs, and no more."""
+    """Return the scripts that the phases refer to. A plan stores exactly the scripts that it runs."""
     names = {call.file for call in calls_of(phases) if isinstance(call, Script)}
     return {name: scripts[name] for name in sorted(names)}

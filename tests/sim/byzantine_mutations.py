@@ -139,7 +139,7 @@ def trust_one_attempt_number(patch: Patch) -> None:
 
 
 def trust_one_hosts_markers(patch: Patch) -> None:
-    patch.setattr(coordinator, "forgotten", lambda *_: {})
+    patch.setattr(coordinator, "missing_markers", lambda *_: {})
 
 
 def trust_one_master_about_workers(patch: Patch) -> None:
@@ -194,7 +194,7 @@ def end_any_heartbeat(patch: Patch) -> None:
 
 
 def trust_workers_about_masters(patch: Patch) -> None:
-    patch.setattr(history, "credible", lambda plan, records: dict(records))
+    patch.setattr(history, "credible_records", lambda plan, records: dict(records))
 
 
 BYZANTINE_MUTATIONS = {

@@ -165,7 +165,7 @@ def treat_returned_claim_as_released(patch: Patch) -> None:
     """Record a returned claim as the run's final release, and disable the checks for missing markers."""
     patch.setattr(coordinator, "GIVE_BACK", "release.claim")
     patch.setattr(resumable, "require_markers", lambda *_: None)
-    patch.setattr(coordinator, "forgotten", lambda *_: {})
+    patch.setattr(coordinator, "missing_markers", lambda *_: {})
 
 
 def resume_from_the_first_phase(patch: Patch) -> None:
@@ -451,7 +451,9 @@ def trust_plan_with_most_left_out(patch: Patch) -> None:
 
 def trust_one_heartbeat(patch: Patch) -> None:
     for module in (history, takeover):
-        patch.setattr(module, "heard", lambda claims: next((claim for claim in claims if claim.is_held), None))
+        patch.setattr(
+            module, "median_live_claim", lambda claims: next((claim for claim in claims if claim.is_held), None)
+        )
 
 
 def forgery_after_crash(name: str, forgery: Forgery) -> Scenarios:

@@ -1,4 +1,4 @@
-"""What a host is asked to run: a program, or a script of ours. Pure."""
+"""The two kinds of call that a plan can make on a host: an executable with arguments, or one of the plan's scripts."""
 
 from __future__ import annotations
 
@@ -12,7 +12,12 @@ from orchestrator.frozen import Frozen
 
 
 class Exec(Frozen):
-    """A program with its arguments. ``question`` says what a look asks."""
+    """A call of an executable with its arguments.
+
+    Attributes:
+        question: For a query, the condition that it checks, in words.
+        leaves_daemon: Whether the call starts processes that outlive it.
+    """
 
     kind: Literal["exec"] = "exec"
     argv: tuple[str, ...]
@@ -22,7 +27,12 @@ class Exec(Frozen):
 
 
 class Script(Frozen):
-    """A rendered file of the plan, run by ``sh`` with these values. ``question`` says what a look asks."""
+    """A call of one of the plan's scripts, which ``sh`` runs with the named ``values``.
+
+    Attributes:
+        question: For a query, the condition that it checks, in words.
+        leaves_daemon: Whether the call starts processes that outlive it.
+    """
 
     kind: Literal["script"] = "script"
     file: str
@@ -32,7 +42,10 @@ class Script(Frozen):
     leaves_daemon: bool = False
 
     def command(self, text: str) -> Command:
-        """The command that runs ``text``, the file's content. Raises ValueError if its header does not fit."""
+        """Return the command that runs ``text``, the script's content.
+
+        Raises ValueError if the values do not match the script's header.
+        """
         values, items = bind(self.file, text, self.values)
         words = (self.file, *items)
         return Command(words, text, values=values, timeout_s=self.timeout_s, leaves_daemon=self.leaves_daemon)

@@ -1,4 +1,4 @@
-"""The cost of a restore: the changes of the cluster since the snapshot, which the restore undoes."""
+"""The cost of a restore: the changes to the cluster since the snapshot, which the restore reverts."""
 
 from __future__ import annotations
 
@@ -8,30 +8,32 @@ from orchestrator.frozen import Frozen
 from orchestrator.kubernetes.registry import DEFAULT_PREFIX
 
 FIRST_NAMES = 3
+"""How many object names are recorded per resource and kind of change."""
 VOLUMES, NODES, MASTERS = "persistentvolumes", "nodes", "masterleases"
 ATTACHMENTS = "volumeattachments"
 TELLING = (VOLUMES, ATTACHMENTS, NODES, MASTERS)
-"""Resources that represent something outside etcd: a disk, a machine."""
+"""The resources that represent something outside etcd, such as a disk or a machine."""
 TELLING_NAMES = 20
+"""How many object names are recorded for the EXTERNAL_RESOURCES."""
 
 
 class Change(StrEnum):
-    """The kind of a change since the snapshot. The restore undoes it."""
+    """The way in which an object has changed since the snapshot."""
 
-    CREATED = "created"  # and will be lost
-    CHANGED = "changed"  # and will be restored to the old content
-    DELETED = "deleted"  # and will exist again
+    CREATED = "created"  # the restore deletes the object
+    CHANGED = "changed"  # the restore reverts the object to its old content
+    DELETED = "deleted"  # the restore brings the object back
 
 
 class Changes(Frozen):
-    """The number of changed objects of one resource, and the first names, `NAMESPACE/NAME` in the order of the keys."""
+    """The number of changed objects of one resource, and the first few names as `NAMESPACE/NAME`, in key order."""
 
     total: int = 0
     names: tuple[str, ...] = ()
 
 
 class ResourceCost(Frozen):
-    """The changes of one resource. ``namespace`` is empty for cluster-scoped objects and for sums of all namespaces."""
+    """The changes to one resource. ``namespace`` is empty for cluster-scoped objects and for cluster-wide totals."""
 
     resource: str
     namespace: str = ""
@@ -40,11 +42,12 @@ class ResourceCost(Frozen):
     deleted: Changes = Changes()
 
     def of(self, change: Change) -> Changes:
+        """Return the objects with this kind of change."""
         return {Change.CREATED: self.created, Change.CHANGED: self.changed, Change.DELETED: self.deleted}[change]
 
 
 class ResourceCount(Frozen):
-    """The number of objects of a resource in the snapshot and in the live cluster; None if it is unknown."""
+    """The number of objects of a resource in the snapshot and in the live cluster. ``live`` is None if unknown."""
 
     resource: str
     snapshot: int
@@ -52,14 +55,17 @@ class ResourceCount(Frozen):
 
 
 class Cost(Frozen):
-    """The cost of a restore. It is saved with the plan, so it is small: totals per resource, and the first names.
+    """The cost of a restore. It is stored in the plan, so it has only totals and a few names per resource.
 
-    ``compared_with`` is the master whose member was asked; empty if no keys were compared, and ``reason`` says why.
-    ``one_history`` is False if the live cluster does not descend from the snapshot: then ``changed`` is unknown.
-    ``snapshot_clock_utc`` is the newest lease renewal in the snapshot, ``lost_s`` the time from then until
-    now, or until etcd last wrote if no member answers.
-    ``counts`` has every resource that the snapshot or the live cluster has, ``prefix`` is where their keys begin.
-    ``returning_volumes`` are the persistent volumes that were deleted since: `NAME (DRIVER HANDLE)`.
+    Attributes:
+        compared_with: The master whose member was compared with the snapshot, or empty if no keys were compared.
+        one_history: Whether the live cluster descends from the snapshot. If not, the changed objects are unknown.
+        reason: Why no keys were compared.
+        prefix: The etcd key prefix of the Kubernetes objects.
+        counts: The object counts of every resource in the snapshot or in the live cluster.
+        returning_volumes: The persistent volumes that were deleted after the snapshot, as `NAME (DRIVER HANDLE)`.
+        snapshot_clock_utc: The time of the newest lease renewal in the snapshot.
+        lost_s: The time from that renewal until now, or until etcd's last write if no member responds.
     """
 
     compared_with: str = ""
@@ -75,7 +81,9 @@ class Cost(Frozen):
     lost_s: int | None = None
 
     def total(self, change: Change) -> int:
+        """Return the number of objects with this kind of change, over all resources."""
         return sum(resource.of(change).total for resource in self.resources)
 
     def names(self, resource: str, change: Change) -> Changes:
+        """Return the count and the first names of the resource's objects with this kind of change."""
         return next((row.of(change) for row in self.resources if row.resource == resource), Changes())

@@ -1,4 +1,4 @@
-"""The base of every JSON document that a command prints with `--json`. Its model is its schema, too."""
+"""The base class of the JSON documents that commands print with `--json`. The models also define the JSON schemas."""
 
 from __future__ import annotations
 
@@ -9,18 +9,21 @@ from orchestrator.frozen import Frozen
 
 
 class Document(Frozen):
-    """One document. ``format`` grows when a key is renamed or changes its meaning; a new key does not count. Each kind
-    has a field ``kind``, which is also the name of its schema.
+    """A JSON document that a command prints.
 
-    Seconds end in ``_s``, bytes in ``_bytes``. HashKV, ids and hashes are text: nobody calculates with them.
+    Each subclass has a field ``kind``, which is also the name of its schema. ``format`` is raised when a key is renamed
+    or changes its meaning, but not when a key is added.
+
+    Keys for seconds end in ``_s``, and keys for bytes in ``_bytes``. HashKV values, ids and hashes are strings, because
+    nobody calculates with them.
     """
 
     format: Literal[1] = 1
 
 
 def documents(base: type[Document] = Document) -> Iterator[tuple[str, type[Document]]]:
-    """Every document that is defined so far, by its kind."""
+    """Yield the kind and the class of every document type that has been imported."""
     if "kind" in base.model_fields:
         yield str(base.model_fields["kind"].default), base
-    for below in base.__subclasses__():
-        yield from documents(below)
+    for subclass in base.__subclasses__():
+        yield from documents(subclass)

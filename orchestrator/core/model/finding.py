@@ -1,4 +1,4 @@
-"""A check's verdict, and small constructors for it."""
+"""Findings, which are the results of preflight checks, and their constructors."""
 
 from __future__ import annotations
 
@@ -39,20 +39,26 @@ OVERRIDABLE = (
     "unknown-api-server",
     "volumes-hook",
 )
-"""The names that `--override` knows: a wrong one is refused before any login."""
+"""The check names that `--override` accepts. Any other name is rejected before the first login."""
 
 
 class Severity(StrEnum):
+    """How serious a finding is. Only BLOCK prevents a plan."""
+
     BLOCK = "block"
     WARN = "warn"
     INFO = "info"
 
 
 class Finding(Frozen):
-    """A check's verdict. A blocker means no plan, unless the operator overrides it by ``name``.
+    """A problem or a note that a check reports.
 
-    A warning with ``checked`` false says that the check could not run. ``hosts`` are set instead of ``host`` if one
-    cause affects several.
+    Attributes:
+        name: The name of the check, which `--override` takes.
+        what: The description of the problem.
+        can_override: Whether `--override` can turn this blocker into a warning.
+        checked: False for a warning that the check could not run.
+        hosts: The affected hosts, set instead of ``host`` if one cause affects several.
     """
 
     name: str
@@ -67,17 +73,17 @@ class Finding(Frozen):
 
 
 def block(name: str, host: str, what: str, remedy: str, *, can_override: bool = False) -> Finding:
-    """A finding that prevents a plan. With ``can_override``, `--override NAME` makes the plan anyway."""
+    """Return a finding that prevents a plan. With ``can_override``, `--override NAME` allows the plan anyway."""
     return Finding(name=name, severity=Severity.BLOCK, host=host, what=what, remedy=remedy, can_override=can_override)
 
 
 def warn(name: str, host: str, what: str, remedy: str) -> Finding:
-    """A finding that the plan shows. It does not prevent the plan."""
+    """Return a finding that is shown with the plan but does not prevent it."""
     return Finding(name=name, severity=Severity.WARN, host=host, what=what, remedy=remedy)
 
 
 def unchecked(name: str, host: str, what: str, remedy: str) -> Finding:
-    """Report that a check could not run. ``what`` names the open question and the reason."""
+    """Return a warning that a check could not run. ``what`` says what is unknown and why."""
     return warn(name, host, f"not checked: {what}", remedy).model_copy(update={"checked": False})
 
 
@@ -87,11 +93,11 @@ def on_hosts(finding: Finding, hosts: Sequence[str]) -> Finding:
 
 
 def overridden(finding: Finding, overrides: frozenset[str]) -> Finding:
-    """The finding, as a warning if the operator overrides it."""
+    """Return the finding as a warning if the operator has overridden it, and otherwise unchanged."""
     if finding.severity is Severity.BLOCK and finding.can_override and finding.name in overrides:
-        other = "; ".join(part for part in finding.remedy.split("; ") if "--override" not in part)
+        remedy = "; ".join(part for part in finding.remedy.split("; ") if "--override" not in part)
         what = f"overridden: {finding.what}"
-        return finding.model_copy(update={"severity": Severity.WARN, "what": what, "remedy": other})
+        return finding.model_copy(update={"severity": Severity.WARN, "what": what, "remedy": remedy})
     return finding
 
 

@@ -1,7 +1,7 @@
-"""The values of a script: the names that its header lists, and the lines that set them.
+"""The named values that a script takes: parsing their declaration, and binding and assigning them.
 
-`# values: folder [owner] units...` in a script's opening comment lists what it takes: `folder` must be given, `owner`
-may be, and `units` is a list, which the script reads as `"$@"`. A script has one list at most.
+A script declares its values in its opening comment, for example `# values: folder [owner] units...`. Here `folder` is
+required, `owner` is optional, and `units` is a list, which the script reads as `"$@"`. A script has at most one list.
 """
 
 from __future__ import annotations
@@ -13,14 +13,14 @@ from dataclasses import dataclass
 from functools import cache
 
 Values = Mapping[str, str | tuple[str, ...]]
-"""The values of a call by name; a tuple is the script's list."""
+"""The values for a script, by name. A tuple is the value of the script's list."""
 
 _NAME = re.compile(r"[a-z][a-z0-9_]*")
 
 
 @dataclass(frozen=True, slots=True)
 class Header:
-    """What a script takes; ``items`` is the name of its list, or empty."""
+    """The names of the values that a script takes. ``list_name`` is empty if the script takes no list."""
 
     required: frozenset[str] = frozenset()
     optional: frozenset[str] = frozenset()
@@ -28,48 +28,56 @@ class Header:
 
     @property
     def names(self) -> frozenset[str]:
+        """All declared names."""
         return self.required | self.optional | ({self.items} if self.items else frozenset())
 
 
 @cache
 def parse_header(text: str) -> Header:
-    """The header of a rendered script. Raises ValueError if a name is not a lowercase word."""
+    """Parse the `# values:` lines of a rendered script.
+
+    Raises ValueError if a name is not a lowercase identifier, or if there is more than one list.
+    """
     words = [word for line in re.findall(r"^# values: (.*)$", text, re.MULTILINE) for word in line.split()]
-    items = [word.removesuffix("...") for word in words if word.endswith("...")]
+    lists = [word.removesuffix("...") for word in words if word.endswith("...")]
     optional = [word[1:-1] for word in words if word.startswith("[") and word.endswith("]")]
     required = [word for word in words if not word.endswith(("...", "]"))]
-    for name in (*items, *optional, *required):
+    for name in (*lists, *optional, *required):
         if not _NAME.fullmatch(name):
             raise ValueError(f"{name!r} cannot name a value")
-    if len(items) > 1:
-        raise ValueError(f"two lists: {' and '.join(items)}")
-    return Header(frozenset(required), frozenset(optional), "".join(items))
+    if len(lists) > 1:
+        raise ValueError(f"two lists: {' and '.join(lists)}")
+    return Header(frozenset(required), frozenset(optional), "".join(lists))
 
 
 def bind(file: str, text: str, values: Values) -> tuple[dict[str, str], tuple[str, ...]]:
-    """Every value that the script takes, empty if it is optional and not given; and its list. Raises ValueError if a
-    required value is missing, or the header does not list one that is given."""
+    """Check the values against the script's header, and return its variables and its list arguments.
+
+    An optional value that is not given becomes an empty string. Raises ValueError if a required value is missing, or if
+    a given value is undeclared or of the wrong kind.
+    """
     header = parse_header(text)
-    if wrong := sorted((values.keys() - header.names) | (header.required - values.keys())):
-        raise ValueError(f"{file}: values that do not fit its header: {', '.join(wrong)}")
-    found = dict.fromkeys(sorted(header.optional), "")
+    if mismatched := sorted((values.keys() - header.names) | (header.required - values.keys())):
+        raise ValueError(f"{file}: values that do not fit its header: {', '.join(mismatched)}")
+    variables = dict.fromkeys(sorted(header.optional), "")
     items: tuple[str, ...] = ()
     for name, value in values.items():
         if isinstance(value, str) == (name == header.items):
             raise ValueError(f"{file}: {name} is {'a list' if name == header.items else 'not a list'}")
         if isinstance(value, str):
-            found[name] = value
+            variables[name] = value
         else:
             items = value
-    return found, items
+    return variables, items
 
 
 ECHO = """echo() { printf '%s\\n' "$*"; }\n"""
-"""dash's own `echo` turns the two characters \\n in a value into a new line: a name could add lines to a file."""
+"""A shell function that replaces `echo`. dash's `echo` turns a literal \\n in a value into a newline, so a crafted
+name could add lines to a file."""
 
 
 def assignments(values: Mapping[str, str]) -> str:
-    """Shell lines that set these values, each quoted: a value is data, whatever it holds."""
+    """Return shell lines that assign the values. Each value is quoted, so the shell never interprets its content."""
     for name in values:
         if not _NAME.fullmatch(name):
             raise ValueError(f"{name!r} cannot name a value")

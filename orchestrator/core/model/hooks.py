@@ -1,4 +1,4 @@
-"""Hooks: the operator's own programs, as acts of a plan."""
+"""Hooks, which are the operator's own commands that a plan runs as actions."""
 
 from __future__ import annotations
 
@@ -12,9 +12,9 @@ from orchestrator.frozen import Frozen
 class Hook(Frozen):
     """A hook that runs as root on its step's host. The plan shows its arguments and its environment.
 
-    Only its exit status says what it did. A later attempt runs it again if it reported a failure itself. If it was cut
-    off, it runs again only if the operator has declared that to be safe; otherwise the operator looks, completes its
-    work if necessary, and gives ``answer_flag``.
+    The exit status is the only evidence of what a hook did. If the hook reported a failure, a later attempt runs it
+    again. If it was interrupted, it runs again only if the operator has declared that to be safe. Otherwise the
+    operator checks the result, completes the work if necessary, and resumes with the option ``answer_flag``.
     """
 
     kind: Literal["hook"] = "hook"
@@ -26,11 +26,12 @@ class Hook(Frozen):
 
     @property
     def command_line(self) -> tuple[str, ...]:
+        """The hook's command line, with its environment set through `env`."""
         return command_line(self.argv, self.env)
 
 
 class LocalHook(Frozen):
-    """A hook that runs once, on the attempt's laptop. Markers on every master say that it began and how it ended."""
+    """A hook that runs once, on the operator's laptop. Markers on every master record its start and its result."""
 
     kind: Literal["local-hook"] = "local-hook"
     argv: tuple[str, ...]
@@ -40,14 +41,14 @@ class LocalHook(Frozen):
 
     @property
     def command_line(self) -> tuple[str, ...]:
+        """The hook's command line, with its environment set through `env`."""
         return command_line(self.argv, self.env)
 
 
 def command_line(argv: tuple[str, ...], env: dict[str, str]) -> tuple[str, ...]:
-    """The command line of a hook, with its environment set by `env`."""
+    """Return the command line that runs ``argv`` with the given environment variables, through `env`."""
     return ("env", *(f"{name}={value}" for name, value in env.items()), *argv)
 
 
 BEGUN = ".begun"
-"""The suffix of the marker that is written before a hook on the laptop begins; the marker without it says how the hook
-ended."""
+"""The suffix of the marker that is written before a laptop hook starts. The marker without it records the result."""

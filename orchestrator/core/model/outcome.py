@@ -1,4 +1,4 @@
-"""Commands for hosts, hosts' answers, and how acts end."""
+"""Commands for hosts, the hosts' responses, and the outcomes of actions and probes."""
 
 from __future__ import annotations
 
@@ -9,18 +9,21 @@ from enum import StrEnum
 from orchestrator.core.model.proof import Proof
 
 MAX_OUTPUT_BYTES = 8 << 20
-"""What a host may say, if it is not too heavy (`parse_limit.py`). A page of keys, or the addresses of 10,000 Services,
-has 2 MB."""
+"""The maximum size of a command's output. `parse_limit.py` also limits the cost of parsing it. For comparison, a page
+of keys, or the addresses of 10,000 Services, takes 2 MB."""
 
 
 @dataclass(frozen=True, slots=True)
 class Command:
-    """One program on one host. ``argv`` is quoted in one place only, the ssh adapter.
+    """A command to run on one host. Only the SSH adapter quotes ``argv``.
 
-    With a ``script`` (a text for ``sh``), ``argv[0]`` is the script's name, the rest are its arguments, and
-    ``values`` are set as variables before it runs. ``leaves_daemon`` marks a command that starts services: it must not
-    pass the host's lock on to them, or the lock would stay taken as long as they live. A look with ``file_bytes``
-    prints no words but a file, of at most that size.
+    Attributes:
+        argv: The executable and its arguments, or the name of ``script`` and its arguments.
+        script: The text of a script for ``sh``, if the command is a script.
+        values: The shell variables that are set before the script runs.
+        leaves_daemon: Whether the command starts services. They must not inherit the host's lock, or they would keep it
+            for as long as they run.
+        file_bytes: For a query that prints a file instead of text, the maximum size of that file.
     """
 
     argv: tuple[str, ...]
@@ -33,13 +36,13 @@ class Command:
 
     @property
     def words(self) -> tuple[str, ...]:
-        """The command for a reader: the name, the values that are not empty, and the arguments."""
+        """The command for display: its name, its non-empty values and its arguments."""
         values = (f"{name}={value}" for name, value in sorted(self.values.items()) if value)
         return (self.argv[0], *values, *self.argv[1:])
 
 
 class Failure(StrEnum):
-    """Why a host gave no answer."""
+    """The reason why a host gave no response."""
 
     UNREACHABLE = "unreachable"
     HOST_KEY = "host-key"
@@ -51,8 +54,12 @@ class Failure(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Output:
-    """The answer to a look. ``exit_code`` is None exactly when ``failure`` says why there is none. After a
-    timeout, ``limit_s`` is the limit that was missed."""
+    """The response to a query.
+
+    Attributes:
+        exit_code: The exit status. It is None exactly when ``failure`` is set.
+        limit_s: After a timeout, the limit that was exceeded.
+    """
 
     exit_code: int | None
     stdout: bytes = b""
@@ -68,19 +75,21 @@ class Output:
 
 
 class ActionResult(StrEnum):
-    """How an act ended, as far as the laptop can know."""
+    """How an action ended, as far as the laptop can tell."""
 
     DONE = "done"
     FAILED = "failed"
-    DIED = "died"  # started, has no end and no longer runs: a reboot or a kill
+    DIED = "died"  # started, recorded no result and is no longer running: a reboot or a kill
     FENCED = "fenced"  # a later attempt has taken the host
-    LOST = "lost"  # the host stopped answering; the act may still be running there
+    LOST = "lost"  # the host stopped responding; the action may still be running there
 
 
 @dataclass(frozen=True, slots=True)
 class ActionOutcome:
-    """How one act ended. A host's failure is a value, never an exception. ``seen`` is the answer to a look that
-    travelled with it."""
+    """The outcome of one action. A failure on a host is reported as a value, never as an exception.
+
+    ``query_output`` is the response to a query that was sent in the same SSH call, if there was one.
+    """
 
     result: ActionResult
     exit_code: int | None = None
@@ -90,14 +99,15 @@ class ActionOutcome:
 
     @property
     def last_line(self) -> str:
-        """The last line that the act has printed; without one, what else is known of its end."""
-        return (self.log.strip().splitlines()[-1:] or [self.detail])[0]
+        """The last line that the action printed, or ``detail`` if it printed nothing."""
+        lines = self.log.strip().splitlines()
+        return lines[-1] if lines else self.detail
 
 
 class ActionState(StrEnum):
-    """What a step's markers say about one attempt at it."""
+    """The state of one attempt at a step, according to the step's markers."""
 
-    WAITING = "waiting"  # handed over, not yet begun
+    WAITING = "waiting"  # submitted to the host, but not yet started
     RUNNING = "running"
     ENDED = "ended"
     DIED = "died"
@@ -115,9 +125,12 @@ class ActionRecord:
 
 @dataclass(frozen=True, slots=True)
 class SettleResult:
-    """A host's answer to settle: no act of an older attempt runs there, or the reason why it could not settle.
+    """The result of settling a host, which means waiting for older attempts' actions and then locking those out.
 
-    ``fenced_by`` is the newer attempt that refused us; ``busy_with`` the step whose act still holds the lock.
+    Attributes:
+        records: The run's markers on the host.
+        fenced_by: The newer attempt that has locked this one out, if any.
+        busy_with: The step whose action still holds the host's lock, if any.
     """
 
     records: tuple[ActionRecord, ...] = ()
@@ -128,23 +141,28 @@ class SettleResult:
 
     @property
     def ok(self) -> bool:
+        """Whether the host was settled, so that no action of an older attempt runs there."""
         return not (self.fenced_by or self.busy_with or self.failure)
 
 
 class Answer(StrEnum):
+    """Whether the condition that a probe checks is true."""
+
     YES = "yes"
-    NO = "no"  # not yet
-    WRONG = "wrong"  # and waiting will not help
-    UNKNOWN = "unknown"  # a host did not answer
+    NO = "no"  # not yet, but it may become true
+    WRONG = "wrong"  # no, and waiting will not help
+    UNKNOWN = "unknown"  # a host did not respond
 
 
 @dataclass(frozen=True, slots=True)
 class ProbeVerdict:
-    """A judge's verdict on the answers to a probe.
+    """The evaluation of the responses to a probe.
 
-    ``reasons`` is per host. ``slow`` are the hosts that are reachable, but did not answer within the time limit.
-    ``proof`` is set if etcd members were proven. ``late_reason`` says why a single member can be proven only by
-    comparison with the others.
+    Attributes:
+        reasons: Why the answer is not yes, by host.
+        proof: The verified hashes, if the probe has verified etcd members.
+        late_reason: Why a single member can be verified only by comparison with the other members.
+        slow: The hosts that are reachable but did not respond in time.
     """
 
     answer: Answer
@@ -155,5 +173,5 @@ class ProbeVerdict:
 
     @property
     def unreachable(self) -> tuple[str, ...]:
-        """The hosts whose answer is missing."""
+        """The hosts that did not respond."""
         return tuple(self.reasons) if self.answer is Answer.UNKNOWN else ()

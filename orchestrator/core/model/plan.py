@@ -1,6 +1,6 @@
-"""The plan and its parts: phases, steps, acts and probes. Pure.
+"""The plan and its parts: phases, steps, actions and probes.
 
-Values that are in files are frozen pydantic models; values that exist only in memory are frozen dataclasses.
+Values that are stored in files are frozen pydantic models. Values that exist only in memory are frozen dataclasses.
 """
 
 from __future__ import annotations
@@ -30,18 +30,18 @@ from orchestrator.kubernetes.volumes import Volume
 PLAN_FORMAT = 2
 """Format 2 adds the role `skipped` and the steps `commit.disarm`, `api.wait` and `api.controllers`."""
 MIGRATED_FORMAT = 0
-"""Marks a plan of release e244001 after its migration. It can be shown and undone, but not run, and is never stored."""
+"""The format number of a migrated plan of release e244001. It can be shown and undone, but is never run or stored."""
 StrategyName = Literal["aided", "manual"]
 PlanKind = Literal["restore", "workers", "join", "schedule", "put-back", "abort", "rollback", "finish", "unlock"]
 
 
-# --- What a host is asked, and what it answers -----------------------------------------------------------
+# --- Actions, queries and probes -------------------------------------------------------------------------
 
 
 class Push(Frozen):
-    """Copy a file to the host: the snapshot from the laptop, or a file from another host.
+    """An action that copies a file to the host, from the laptop or from another host.
 
-    ``sha256`` is empty if only the source host knows it; then the copy is compared with the source.
+    ``sha256`` is empty if it is not known at planning time. The copy is then compared with its source.
     """
 
     kind: Literal["push"] = "push"
@@ -53,7 +53,7 @@ class Push(Frozen):
 
 
 class Pause(Frozen):
-    """Wait until the operator says that something outside is done."""
+    """An action that waits for the operator to confirm ``question``, at a prompt or with the option ``answer_flag``."""
 
     kind: Literal["pause"] = "pause"
     question: str
@@ -61,7 +61,7 @@ class Pause(Frozen):
 
 
 class Reboot(Frozen):
-    """Restart the machine. The act has ended when the boot id has changed."""
+    """An action that reboots the host. It is complete when the boot id has changed."""
 
     kind: Literal["reboot"] = "reboot"
     argv: tuple[str, ...] = ("systemctl", "reboot")
@@ -72,26 +72,34 @@ Action = Annotated[Exec | Script | Push | Pause | Hook | LocalHook | Reboot, Fie
 
 
 class Judge(StrEnum):
-    """Which pure function of ``core/proof/judges.py`` reads the answers to a probe."""
+    """The function in ``core/proof/judges.py`` that evaluates the responses to a probe."""
 
-    EXIT = "exit"  # every look exits 0 for yes, 1 for no
+    EXIT = "exit"  # every query exits with 0 for yes, or 1 for no
     MEMBER = "member"  # this member was restored: core/proof/restored.py
     AGREE = "agree"  # all members were restored and agree
     EQUAL = "equal"  # all members hold equal data, with a quorum: core/proof/agreement.py
-    NODE = "node"  # the worker restarted and its Node is Ready by a newer lease
+    NODE = "node"  # the worker has restarted, and its Node is Ready with a renewed lease
 
 
 class Query(Frozen):
-    """One question to one host."""
+    """A read-only command on one host."""
 
     host: str
     call: Call
 
 
 class Probe(Frozen):
-    """A question with a pure judge. It is asked every ``poll_s``, must become true within ``wait_s``, and must stay
-    true for ``dwell_s``, counted from the barrier of phase ``since`` if this attempt has passed it. With ``in_turn``,
-    members that serve are hashed one after another: see `engine.probes`."""
+    """A condition to check: queries on hosts, and a judge that evaluates their responses.
+
+    Attributes:
+        looks: The queries.
+        wait_s: How long the condition may take to become true.
+        dwell_s: How long the condition must stay true.
+        since: The phase from whose barrier ``dwell_s`` is counted, if the current attempt has passed that barrier.
+        poll_s: The interval between checks.
+        in_turn: Whether members are hashed one at a time, because hashing blocks writes (see `engine.probes`).
+        expect: The values that the judge compares the responses with.
+    """
 
     looks: tuple[Query, ...]
     judge: Judge = Judge.EXIT
@@ -104,12 +112,19 @@ class Probe(Frozen):
 
 
 class Step(Frozen):
-    """One act on one host, and the looks that show whether it is done.
+    """One action on one host, with the probes that guard it and verify it.
 
-    ``id`` is ``phase.verb/host``. ``requires`` must be true before the act. It is asked if time has passed since the
-    barrier that showed it: in a resumed run, and after a pause. ``rerunnable``: a later attempt may run the act again
-    after it died, because it writes to a fresh name or is idempotent. ``in_turn``: see `Order.STAGGERED`. ``repairs``:
-    it repairs the result of an earlier phase; it is skipped if no time has passed since then. ``undo`` is for a reader.
+    Attributes:
+        id: The step's name and host, as ``phase.verb/host``.
+        act: The action.
+        requires: A precondition that an earlier barrier has established. It is checked again only if time has passed
+            since then: in a resumed run, or after a pause.
+        done_if: The probe that checks whether the step is done.
+        rerunnable: Whether a later attempt may repeat the action after it died. Such an action is idempotent or writes
+            to a fresh name.
+        in_turn: Whether the step waits for its turn in a phase with `Order.STAGGERED`.
+        repairs: Whether the step repairs the result of an earlier phase. It is skipped if no time has passed since.
+        undo: How the step is undone, in words for readers of the plan.
     """
 
     id: str
@@ -125,22 +140,30 @@ class Step(Frozen):
 
     @property
     def name(self) -> str:
-        """The part of the id before the host: the name of the step's folder on its host."""
+        """The id without the host. It is also the name of the step's marker directory on the host."""
         return self.id.split("/", 1)[0]
 
 
 class Order(StrEnum):
+    """How the steps of a phase are scheduled across hosts."""
+
     PARALLEL = "parallel"  # all hosts at once; the steps of one host one after another
-    STAGGERED = "staggered"  # steps ``in_turn`` host by host, each when the former is done, has failed or takes long
+    STAGGERED = "staggered"  # ``in_turn`` steps host by host, each once the previous is done, has failed or is slow
     SEQUENCE = "sequence"  # host by host, in the order of the steps
-    ROLLING = "rolling"  # batch by batch, within a budget of failures
+    ROLLING = "rolling"  # batch by batch, until too many steps have failed
 
 
 class Phase(Frozen):
-    """Steps, then a barrier. The barrier opens when every master is seen to be done.
+    """A group of steps, followed by a barrier that all masters must pass before the next phase starts.
 
-    ``requires`` is the result of earlier phases. It is asked before the first step, like a step's own ``requires``.
-    ``by_quorum``: a quorum may go through it without a late master, see `core.plans.late`.
+    Attributes:
+        batch: The number of steps that run at once with `Order.ROLLING`.
+        max_failures: The number of failed steps that `Order.ROLLING` tolerates.
+        requires: A precondition that earlier phases have established. It is checked before the first step, under the
+            same rules as a step's ``requires``.
+        barrier: The probe that checks that every master is done.
+        destructive: Whether the phase is past the point of no return.
+        by_quorum: Whether a quorum may go through the phase without a late master (see `core.plans.late`).
     """
 
     name: PhaseName
@@ -174,7 +197,7 @@ class MasterFacts(Frozen):
 
 
 class Estimate(Frozen):
-    """Bytes over the laptop's link, bytes kept on the hosts, seconds of outage, and seconds in total."""
+    """The estimated bytes to upload and to keep on the hosts, and the estimated outage and total duration."""
 
     upload_bytes: int
     kept_bytes: int
@@ -183,12 +206,18 @@ class Estimate(Frozen):
 
 
 class Plan(Frozen):
-    """All that a run will do, as data. A run carries out this and nothing else.
+    """Everything that a run will do, as data. A run executes its plan and nothing else.
 
-    ``undoes`` is the run that this plan undoes, finishes or takes over. ``volumes`` are in the snapshot. ``token`` is
-    the cluster token of the manual strategy, ``bump`` its revision bump, if there is one. ``members`` are the peer URLs
-    of the members that the restored cluster lists, by name. ``relay`` says how masters can send files to each other, if
-    that was examined."""
+    Attributes:
+        undoes: The run that this plan undoes, finishes or takes over.
+        token: The etcd cluster token of the manual strategy.
+        bump: The revision bump of the manual strategy, if there is one.
+        members: The peer URLs of the restored cluster's members, by member name.
+        relay: How the masters can send files to each other, if that was examined.
+        lost: What the run will lose, in words for the operator.
+        volumes: The persistent volumes in the snapshot.
+        files: The text of every script that the plan runs, by file name.
+    """
 
     format: int = PLAN_FORMAT
     kind: PlanKind
@@ -226,7 +255,7 @@ class Plan(Frozen):
 
     @property
     def sha256(self) -> str:
-        """The plan's name: the sha256 of its text."""
+        """The sha256 of the stored plan, which identifies it."""
         return hashlib.sha256(self.text).hexdigest()
 
     @property
@@ -240,7 +269,7 @@ class Plan(Frozen):
         return self.format != MIGRATED_FORMAT
 
     def with_stored_bytes(self, text: bytes) -> Self:
-        """Return the plan with the bytes that it was read from. Hosts and journals know a run by their sha256."""
+        """Return a copy that remembers the bytes it was read from. Hosts and journals identify it by their sha256."""
         plan = self.model_copy()
         plan._stored = b"" if text == self.text else text
         return plan
@@ -253,38 +282,43 @@ class Plan(Frozen):
 
     @property
     def masters(self) -> tuple[str, ...]:
+        """The names of the masters that take part in the run."""
         return tuple(host.name for host in self.inventory.masters)
 
     @property
     def is_undo(self) -> bool:
-        """Whether it undoes or finishes another run. A restore that takes over from one does neither."""
+        """Whether the plan undoes or finishes another run. A restore that takes over from another run does neither."""
         return bool(self.undoes) and self.kind != "restore"
 
     @property
     def had_quorum(self) -> bool:
-        """Whether a quorum answered when the plan was made."""
+        """Whether the cluster had a quorum when the plan was made."""
         safeguard = self.phase(PhaseName.SAFEGUARD)
         takes_snapshot = safeguard is not None and bool(safeguard.steps)
         return takes_snapshot or any(finding.name == "quorum-healthy" for finding in self.findings)
 
     @property
     def predicted_ids(self) -> ClusterIds:
-        """The ids after a restore with the members' peer URLs and this run's cluster token, or the manifests' token."""
+        """The cluster and member ids after the restore, computed from the peer URLs and the cluster token.
+
+        The token is the run's own if it has one, and otherwise the one in the manifests.
+        """
         token = self.token or next((fact.token for fact in self.facts), "")
         return predict_ids({name: urls.split(",") for name, urls in self.members.items()}, token)
 
     @property
     def restored(self) -> Restored | None:
-        """What every member shows after the restore; None for a plan without a snapshot."""
+        """The state that every member must report after the restore, or None for a plan without a snapshot."""
         if self.snapshot is None:
             return None
         return restored_from(self.snapshot, self.bump)
 
     def phase(self, name: PhaseName) -> Phase | None:
+        """Return the phase with this name, or None if the plan has none."""
         return next((phase for phase in self.phases if phase.name is name), None)
 
     def command(self, call: Exec | Script | Hook) -> Command:
-        """The command of a call of this plan."""
+        """Return the command that runs ``call``. A script's text comes from this plan."""
         if isinstance(call, Script):
             return call.command(self.files[call.file])
         argv = call.command_line if isinstance(call, Hook) else call.argv
@@ -292,7 +326,7 @@ class Plan(Frozen):
 
 
 class ToolFile(Frozen):
-    """The operator's own etcdutl on the laptop that plans. ``version`` is empty if it does not run there."""
+    """An etcd or etcdutl binary that the operator supplies. ``version`` is empty if it does not run on the laptop."""
 
     path: str
     sha256: str

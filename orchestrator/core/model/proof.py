@@ -1,4 +1,4 @@
-"""The values that a successful proof of etcd has established."""
+"""The result of a successful proof, which verifies by hash that etcd members hold the expected data."""
 
 from __future__ import annotations
 
@@ -8,11 +8,14 @@ from dataclasses import dataclass, field
 
 @dataclass(frozen=True, slots=True)
 class Proof:
-    """The HashKV that one member, or every member, of a cluster has at one revision.
+    """The hash (etcd's HashKV) that one member, or every member of a cluster, has at one revision.
 
-    The proof of a whole restore has the snapshot's revision and hash, no ``compacted_revision``, and each member's own
-    proof in ``members``. ``late`` lists the hosts that were proven by comparison with the other members, each with the
-    reason why its hash at the snapshot's revision was not available.
+    The proof of a whole restore has the snapshot's revision and hash, and no ``compacted_revision``.
+
+    Attributes:
+        members: In the proof of a whole restore, the proof of each member, by host.
+        late: The hosts that were verified by comparison with the other members, each with the reason why its hash at
+            the snapshot's revision was not available.
     """
 
     cluster_id: str
@@ -23,7 +26,7 @@ class Proof:
     late: Mapping[str, str] = field(default_factory=dict)
 
     def as_texts(self) -> dict[str, str]:
-        """Convert to the flat form of the journal and the JSON output, where a member's keys are `HOST NAME`."""
+        """Return the flat form for the journal and the JSON output, in which a member's keys are `HOST NAME`."""
         texts = {"cluster_id": self.cluster_id, **self._hash_texts()}
         for host, member in self.members.items():
             late = {"late": self.late[host]} if host in self.late else {}

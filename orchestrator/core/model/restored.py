@@ -1,4 +1,4 @@
-"""What every member shows once it is restored, until something is written or compacted. Pure."""
+"""The state that every member reports after a restore, until something is written or compacted."""
 
 from __future__ import annotations
 
@@ -11,10 +11,12 @@ from orchestrator.etcd.snapshot import SnapshotFacts
 
 @dataclass(frozen=True, slots=True)
 class Restored:
-    """What every restored member must show, according to the snapshot file and the revision bump.
+    """The state that every restored member must report, computed from the snapshot and the revision bump.
 
-    ``compacted_revision`` is -1 if it was never compacted. ``cluster_id`` is empty if the vendor draws the cluster
-    token: then the id is unpredictable.
+    Attributes:
+        compacted_revision: The revision of the last compaction, or -1 if there was none.
+        cluster_id: The expected cluster id. It is empty if the vendor's agent picks the cluster token, because the id
+            is then unpredictable.
     """
 
     revision: int
@@ -23,19 +25,19 @@ class Restored:
     cluster_id: str = ""
 
     def as_texts(self) -> dict[str, str]:
-        """Convert to the form in which a plan's probe stores it."""
-        found = {name: str(getattr(self, name)) for name in ("revision", "compacted_revision", "hash_kv")}
-        return found | ({"cluster_id": self.cluster_id} if self.cluster_id else {})
+        """Return the values as strings, which is how a probe in a plan stores them."""
+        texts = {name: str(getattr(self, name)) for name in ("revision", "compacted_revision", "hash_kv")}
+        return texts | ({"cluster_id": self.cluster_id} if self.cluster_id else {})
 
     @classmethod
     def of_texts(cls, texts: Mapping[str, str]) -> Restored:
-        """Convert back from ``as_texts``."""
+        """Create the state from the result of ``as_texts``."""
         revision, compacted, hash_kv = (int(texts[name]) for name in ("revision", "compacted_revision", "hash_kv"))
         return cls(revision, compacted, hash_kv, texts.get("cluster_id", ""))
 
 
 def restored_from(snapshot: SnapshotFacts, bump: Bump | None = None, cluster_id: str = "") -> Restored:
-    """Return what members show that were restored from this snapshot, with this bump."""
+    """Return the state that members report after a restore from this snapshot with this revision bump."""
     if bump:
         return Restored(bump.revision, bump.revision, bump.hash_kv, cluster_id)
     return Restored(snapshot.revision, snapshot.compacted_revision, snapshot.hash_kv, cluster_id)

@@ -1,7 +1,8 @@
-"""The names of steps: `phase.verb`, or `phase.verb.part` for one of several.
+"""The names of phases and steps.
 
-A step's id is its name and its host: `stop.hold/master-2`, `stop.unit.docker/master-2`, `release.remove.3/master-2`.
-The name is also that of the step's marker on its host, so that a marker says what has begun there.
+A step's name is `phase.verb`, or `phase.verb.part` if a host has several steps of that kind. Its id is the name and the
+host, for example `stop.hold/master-2`, `stop.unit.docker/master-2` or `release.remove.3/master-2`. The step's marker on
+the host has the same name, so the markers show which steps have started there.
 """
 
 from __future__ import annotations
@@ -10,6 +11,8 @@ from enum import StrEnum
 
 
 class PhaseName(StrEnum):
+    """The phases that a plan can have, in their usual order."""
+
     CLAIM = "claim"
     SAFEGUARD = "safeguard"
     STAGE = "stage"
@@ -26,14 +29,14 @@ class PhaseName(StrEnum):
 
 
 class StepName(StrEnum):
-    """Every step that a plan can have, without its part."""
+    """Every step name that a plan can have, without the `.part` suffix."""
 
     CLAIM_TAKE = "claim.take"
     CLAIM_GIVE_BACK = "claim.give-back"  # not in a plan: an attempt runs it if it could not claim every host
     SAFEGUARD_TAKE = "safeguard.take"
     SAFEGUARD_COPY = "safeguard.copy"
     STAGE_PUSH = "stage.push"
-    STAGE_COPY = "stage.copy"  # instead, on the host that has the snapshot
+    STAGE_COPY = "stage.copy"  # replaces stage.push on the host that already has the snapshot
     STAGE_TOOL = "stage.tool"
     STAGE_ETCD = "stage.etcd"
     STAGE_RESTORE = "stage.restore"
@@ -70,7 +73,7 @@ class StepName(StrEnum):
     START_LIFT = "start.lift"
     START_ADMIT = "start.admit"
     START_SERVICES = "start.services"
-    START_PROMOTE = "start.promote"  # on another master, which the new member copies
+    START_PROMOTE = "start.promote"  # runs on a healthy master, not on the one that joins
     START_ANSWERS = "start.answers"
     START_DISARM = "start.disarm"
     API_LIFT = "api.lift"
@@ -101,17 +104,17 @@ class StepName(StrEnum):
 
     @property
     def is_optional(self) -> bool:
-        """Whether the host's next steps must run even if this one fails: they start services."""
+        """Whether the host's next steps must run even if this one fails, because they start services."""
         return self in (StepName.API_CLEAR_ALARMS, StepName.API_WAIT)
 
 
 def part_of(name: StepName, part: str) -> str:
-    """The name of one of several steps that do the same to different things on one host."""
+    """Return the name `phase.verb.part`, for one of several steps of the same kind on one host."""
     return f"{name}.{part}"
 
 
 def step_name(text: str) -> StepName | None:
-    """The name of a step or of its marker, without its part; None if no plan of this version has it."""
+    """Return the StepName for the name of a step or a marker, ignoring its part. Return None if it is unknown."""
     phase, _, rest = text.partition(".")
     name = f"{phase}.{rest.partition('.')[0]}"
     if name in tuple(StepName):
@@ -120,6 +123,6 @@ def step_name(text: str) -> StepName | None:
 
 
 def phase_of(text: str) -> PhaseName | None:
-    """The phase of a step or of its marker, even if its verb is unknown."""
+    """Return the phase for the name of a step or a marker, even if its verb is unknown."""
     phase = text.partition(".")[0]
     return PhaseName(phase) if phase in tuple(PhaseName) else None

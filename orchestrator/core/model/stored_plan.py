@@ -1,4 +1,4 @@
-"""Read a plan that any release has stored."""
+"""Parsing of stored plans, including those of earlier releases."""
 
 from __future__ import annotations
 
@@ -13,11 +13,11 @@ _ARGUMENT_NAMES = {
     "swap.sh": ("data", "member", "kept", "aside"),
     "hosts.sh": ("verb", "hosts"),
 }
-"""The scripts of e244001 took positional arguments. These are the ones that reports and undo plans look up by name."""
+"""Names for the positional script arguments of release e244001, as far as reports and undo plans look them up."""
 
 
 def parse_plan(text: bytes) -> Plan:
-    """Parse a stored plan, and keep its bytes. Raises FormatError."""
+    """Parse a stored plan, which keeps its original bytes. Raises FormatError."""
     document = load_stored(text, PLAN_FORMAT)
     if document["format"] == 1 and "members" not in document:  # e244001 used number 1 for an earlier shape
         try:
@@ -28,10 +28,10 @@ def parse_plan(text: bytes) -> Plan:
 
 
 def _migrate(plan: dict[str, Any]) -> None:
-    """Convert a plan of e244001 in place, as far as showing and undoing its run requires."""
+    """Convert a plan of release e244001 in place, far enough to show and undo its run."""
     steps = [step for phase in plan["phases"] for step in phase["steps"]]
-    for act in (step["act"] for step in steps if step["act"]["kind"] == "script"):
-        act["values"] = dict(zip(_ARGUMENT_NAMES.get(act["file"], ()), act["args"], strict=False))
+    for action in (step["act"] for step in steps if step["act"]["kind"] == "script"):
+        action["values"] = dict(zip(_ARGUMENT_NAMES.get(action["file"], ()), action["args"], strict=False))
     member_paths = {
         step["host"]: step["act"]["values"]["member"] for step in steps if "member" in step["act"].get("values", ())
     }

@@ -1,13 +1,14 @@
-"""What counts of what hosts say about a run: which run is open, and which plan it carries out. Pure.
+"""Reconciliation of the hosts' reports of a run: which run is open, and which plan it executes.
 
-A host's word is data. No host decides alone what runs on another host or on the laptop:
+What a host reports is untrusted. No single host decides what runs on another host or on the laptop:
 
-- Only masters are asked. A run brings its plan to every master before it claims the first one, so a run that most
-  masters do not know has never begun.
-- All masters must tell one plan. A laptop that died while it left a master out has brought the shorter plan to some
-  masters only; then the operator's own `--without` shows which plans belong together.
-- If this laptop does not know that plan, whatever it runs from the plan must be ours, and the operator confirms it.
-  An undo runs only the plan's volume hook; its scripts are those of this release.
+- Only masters are queried. A run copies its plan to every master before it claims the first one, so a run that is
+  unknown to most masters never started.
+- All masters must report the same plan. If a laptop died while it was removing a lost master from the plan, only some
+  masters have the reduced plan. The operator's `--without` option is then applied to every copy before comparing them.
+- If the plan is unknown to this laptop, it may run only scripts from a release of this tool and hooks from the
+  operator's inventory, and the operator must confirm it. An undo takes only the volume hook from the plan, and uses the
+  scripts of this release.
 """
 
 from __future__ import annotations
@@ -28,107 +29,124 @@ from orchestrator.core.scripts import Scripts, calls_of
 from orchestrator.core.text import join_names, shell_line
 from orchestrator.errors import HaltedError, suggest_command
 
-_PROGRAMS = frozenset(("systemctl", "test", "true"))
-"""The programs that a plan runs without a script."""
+_ALLOWED_COMMANDS = frozenset(("systemctl", "test", "true"))
+"""The executables that a plan may run directly, without a script."""
 
 
 def open_runs(claims: Mapping[str, str], known: Mapping[str, Collection[str]]) -> tuple[str, ...]:
-    """The runs that hold masters. ``claims`` is the claiming run by master, ``known`` the runs that each master knows.
+    """Return the runs that have claimed masters, ignoring runs that are unknown to most masters.
 
-    More than one only if none of them holds most of the masters.
+    If one run has claimed a majority of the masters, only that run is returned.
+
+    Args:
+        claims: The run that has claimed each master.
+        runs_by_master: The runs that each master has a record of.
     """
-    found = sorted({run for run in claims.values() if 2 * sum(run in runs for runs in known.values()) >= len(known)})
-    most = tuple(run for run in found if 2 * sum(run == it for it in claims.values()) > len(known))
-    return most or tuple(found)
+    claiming = {run for run in claims.values() if 2 * sum(run in runs for runs in known.values()) >= len(known)}
+    majority = tuple(run for run in claiming if 2 * sum(run == other for other in claims.values()) > len(known))
+    return majority or tuple(sorted(claiming))
 
 
 def heard(claims: Collection[Claim]) -> Claim | None:
-    """The claim that tells how long the holder of a run is silent: half of its masters have heard it as lately. None if
-    it may be taken over."""
-    latest = sorted(claims, key=lambda claim: math.inf if claim.silent_s is None else claim.silent_s)
-    middle = latest[(len(latest) - 1) // 2] if latest else None
-    return middle if middle and middle.is_held else None
+    """Return the claim with the median heartbeat age, or None if the run may be taken over.
 
-
-def agreed_plan(told: Mapping[str, Plan | None], without: Collection[str]) -> Plan:
-    """The plan that all masters tell, without the masters that the operator leaves out.
-
-    ``told`` has None for a master whose plan cannot be read. A master that the others' plan leaves out may have an
-    older one: it has missed the rest of the run. Raises HaltedError if the masters differ.
+    At least half of the masters have received a heartbeat as recently as the returned claim has.
     """
-    rests = {host: plan and _without(plan, without) for host, plan in told.items()}
-    for rest in rests.values():
-        others = {host for host, it in rests.items() if not _is_same(rest, it)}
-        if rest and (not others or (2 * len(others) < len(rests) and others.isdisjoint(rest.masters))):
-            return rest
-    raise HaltedError(f"the masters have different plans: {'; '.join(_variants(rests))}", suggest_command("status"))
+    by_age = sorted(claims, key=lambda claim: math.inf if claim.silent_s is None else claim.silent_s)
+    median = by_age[(len(by_age) - 1) // 2] if by_age else None
+    return median if median and median.is_held else None
 
 
-def likely_plan(told: Mapping[str, Plan | None]) -> Plan | None:
-    """The plan to show: the one that most masters tell, and of several the one that leaves fewer masters out."""
-    plans = [plan for plan in told.values() if plan]
+def agreed_plan(plans_by_host: Mapping[str, Plan | None], without: Collection[str]) -> Plan:
+    """Return the plan that all masters report, after removing the masters named in ``without``.
+
+    ``plans_by_host`` has None for a master whose plan is unreadable. A master that the others' plan leaves out may
+    report an older plan, because it has missed the rest of the run. Raises HaltedError if the masters disagree.
+    """
+    reduced = {host: plan and _leave_out_listed(plan, without) for host, plan in plans_by_host.items()}
+    for candidate in reduced.values():
+        dissenters = {host for host, other in reduced.items() if not _is_same(candidate, other)}
+        if candidate and (
+            not dissenters or (2 * len(dissenters) < len(reduced) and dissenters.isdisjoint(candidate.masters))
+        ):
+            return candidate
+    raise HaltedError(
+        f"the masters have different plans: {'; '.join(_describe_variants(reduced))}", suggest_command("status")
+    )
+
+
+def likely_plan(plans_by_host: Mapping[str, Plan | None]) -> Plan | None:
+    """Return the plan to display: the one that most masters report. A tie goes to the plan with more masters."""
+    plans = [plan for plan in plans_by_host.values() if plan]
     return max(plans, key=lambda plan: (plans.count(plan), -len(plan.inventory.left_out)), default=None)
 
 
-def _without(plan: Plan, names: Collection[str]) -> Plan:
-    known = {host.name for host in plan.inventory.hosts}
-    return leave_out(plan, [name for name in names if name in known])
+def _leave_out_listed(plan: Plan, names: Collection[str]) -> Plan:
+    listed = {host.name for host in plan.inventory.hosts}
+    return leave_out(plan, [name for name in names if name in listed])
 
 
 def _is_same(one: Plan | None, other: Plan | None) -> bool:
-    """Whether two plans do the same. The order in which masters were left out changes the words of what is lost."""
+    """Return whether two plans do the same thing.
+
+    The field ``lost`` is ignored, because its wording depends on the order in which masters were left out.
+    """
     if one is None or other is None:
         return False
     ignored = {"lost": (), "format": 0}  # another release may have left the master out
     return one is other or one.model_copy(update=ignored) == other.model_copy(update=ignored)
 
 
-def _variants(told: Mapping[str, Plan | None]) -> list[str]:
-    """Each plan with its masters. If they differ in nothing but left-out masters, that option settles it."""
+def _describe_variants(plans_by_host: Mapping[str, Plan | None]) -> list[str]:
+    """Describe which masters have which plan, including the `--without` option that could reconcile the plans."""
     hosts: dict[str, list[str]] = {}
-    for host, plan in told.items():
-        gone = [it.name for it in plan.inventory.left_out] if plan else []
-        what = (
-            f"{plan.sha256[:12]}{f' (--without {join_names(gone)})' if gone else ''}"
-            if plan
-            else "one that is unreadable"
-        )
-        hosts.setdefault(what, []).append(host)
-    return [f"{join_names(names)} {'has' if len(names) == 1 else 'have'} {what}" for what, names in hosts.items()]
+    for host, plan in plans_by_host.items():
+        label = plan.sha256[:12] if plan else "one that is unreadable"
+        if plan and plan.inventory.left_out:
+            label += f" (--without {join_names([master.name for master in plan.inventory.left_out])})"
+        hosts.setdefault(label, []).append(host)
+    return [f"{join_names(names)} {'has' if len(names) == 1 else 'have'} {label}" for label, names in hosts.items()]
 
 
 def foreign_policy(plan: Plan, inventory: Inventory) -> tuple[str, ...]:
-    """Name the plan's volume hook if it is not the one in the operator's inventory."""
+    """Return a description of the plan's volume hook if it differs from the hook in the operator's inventory."""
     planned = plan.inventory.policies.volumes
     is_foreign = isinstance(planned, VolumesHook) and planned != inventory.policies.volumes
     return ("the inventory's volumes policy",) if is_foreign else ()
 
 
 def foreign_parts(plan: Plan, inventory: Inventory, scripts: Scripts) -> tuple[str, ...]:
-    """What a plan would run that is neither a script of this program nor a hook of the operator's inventory."""
+    """Describe everything that the plan would run which comes from neither this tool nor the operator's inventory."""
     policy = inventory.policies.volumes
-    hooks = (policy.hook, policy.undo) if isinstance(policy, VolumesHook) else ()
-    found = [f"the script {name}" for name, text in plan.files.items() if not scripts.is_ours(name, text)]
-    found += foreign_policy(plan, inventory)
-    acts = [step.act for phase in plan.phases for step in phase.steps]
-    hooked = [act for act in acts if isinstance(act, Hook | LocalHook)]
-    found += [
-        f"the hook {shell_line(it.argv)}" for it in hooked if it.argv not in hooks or not all(map(_is_told, it.env))
+    allowed_hooks = (policy.hook, policy.undo) if isinstance(policy, VolumesHook) else ()
+    foreign = [f"the script {name}" for name, text in plan.files.items() if not scripts.is_ours(name, text)]
+    foreign += foreign_policy(plan, inventory)
+    actions = [step.act for phase in plan.phases for step in phase.steps]
+    hook_actions = [action for action in actions if isinstance(action, Hook | LocalHook)]
+    foreign += [
+        f"the hook {shell_line(hook.argv)}"
+        for hook in hook_actions
+        if hook.argv not in allowed_hooks or not all(map(_is_our_variable, hook.env))
     ]
-    programs = [it for it in (*calls_of(plan.phases), *acts) if isinstance(it, Exec | Reboot)]
-    found += [f"the program {shell_line(it.argv)}" for it in programs if it.argv[0] not in _PROGRAMS]
-    return tuple(dict.fromkeys(found))
+    commands = [call for call in (*calls_of(plan.phases), *actions) if isinstance(call, Exec | Reboot)]
+    foreign += [f"the program {shell_line(call.argv)}" for call in commands if call.argv[0] not in _ALLOWED_COMMANDS]
+    return tuple(dict.fromkeys(foreign))
 
 
-def _is_told(name: str) -> bool:
-    """Whether a hook's variable is one of ours: PATH or LD_PRELOAD would run another program."""
+def _is_our_variable(name: str) -> bool:
+    """Return whether this tool sets the variable for hooks. Others, such as PATH or LD_PRELOAD, could inject code."""
     return name.startswith("ORCHESTRATOR_")
 
 
 def credible(plan: Plan, records: Mapping[str, Sequence[ActionRecord]]) -> dict[str, tuple[ActionRecord, ...]]:
-    """The markers that count: a worker's are about its own restart, and tell nothing about the masters."""
-    stopped = {host.name for host in plan.inventory.stopped}
+    """Return the records, keeping only those of the workers phase for hosts that are workers.
+
+    A worker's markers are evidence only of its own restart, never of the state of the masters.
+    """
+    control_plane = {host.name for host in plan.inventory.stopped}
     return {
-        host: tuple(it for it in found if host in stopped or phase_of(it.step) is PhaseName.WORKERS)
-        for host, found in records.items()
+        host: tuple(
+            record for record in host_records if host in control_plane or phase_of(record.step) is PhaseName.WORKERS
+        )
+        for host, host_records in records.items()
     }

@@ -1,6 +1,6 @@
-"""The aided strategy: the run schedules a restore, and the vendor's agent does it when etcd's pod starts. Pure.
+"""The aided strategy: the run schedules a restore, and the vendor's agent performs it when etcd's pod starts.
 
-Vendor's page, "Aided restoration of a snapshot".
+Source: the vendor's page "Aided restoration of a snapshot".
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from orchestrator.etcd.snapshot import SnapshotFacts
 
 @dataclass(frozen=True, slots=True)
 class Aided:
-    """Implements ``plans.strategy.Strategy``."""
+    """The ``Strategy`` that leaves the restore itself to the vendor's agent."""
 
     snapshot: SnapshotFacts
     distro: Distro
@@ -35,17 +35,21 @@ class Aided:
 
     @property
     def expected(self) -> Restored:
-        return restored_from(self.snapshot)  # the token is the vendor's, so the cluster id is not predicted
+        """The state that restored members must report. The vendor picks the token, so the cluster id is unknown."""
+        return restored_from(self.snapshot)
 
     def stage(self, master: Master) -> Iterable[Step]:
+        """Yield the step that copies the snapshot to the master."""
         yield push_step(StepName.STAGE_PUSH, master, self.snapshot, "copy the snapshot", self.origin)
 
     def staged(self, master: Master) -> Script:
+        """Return the query that checks that the master's copy of the snapshot is intact and synced to disk."""
         values = {"path": master.snapshot, "sha256": self.snapshot.sha256}
-        question = "the file has this sha256, and keeps it through a power cut"
+        question = "the file has this sha256, and is synced to disk"
         return look("stage/is_received.sh", values, question, timeouts.HASH_S)
 
     def keep(self, master: Master) -> Step:
+        """Return the step that moves the old data aside and leaves a copy in its place."""
         return script_step(
             StepName.KEEP_COPY,
             master,
@@ -57,9 +61,10 @@ class Aided:
         )
 
     def commit(self, master: Master) -> Iterable[Step]:
+        """Yield the steps that replace a damaged copy of the snapshot, and then schedule the restore."""
         title = "copy the snapshot again, if the copy is damaged"
-        mend = push_step(StepName.COMMIT_MEND, master, self.snapshot, title, self.origin)
-        yield mend.model_copy(update={"done_if": one(master, self.staged(master)), "repairs": True})
+        recopy = push_step(StepName.COMMIT_MEND, master, self.snapshot, title, self.origin)
+        yield recopy.model_copy(update={"done_if": one(master, self.staged(master)), "repairs": True})
         yield Step(
             id=f"{StepName.COMMIT_SCHEDULE}/{master.name}",
             host=master.name,
@@ -71,18 +76,21 @@ class Aided:
         )
 
     def in_place(self, master: Master) -> Script:
-        question = "the file is scheduled for the next pod start, and stays so through a power cut"
-        return look("commit/is_scheduled.sh", self._scheduled(master), question, timeouts.HASH_S)
+        """Return the query that checks that the restore is scheduled for the next start of the pod."""
+        question = "the file is scheduled for the next pod start, and is synced to disk"
+        return look("commit/is_scheduled.sh", self._restore_file_values(master), question, timeouts.HASH_S)
 
     def committed(self, master: Master) -> Script:
-        values = self._scheduled(master) | {"lifts": folder_of(master, master.run, StepName.START_LIFT)}
+        """Return the query that checks that the restore is scheduled, or that the run has since lifted the hold."""
+        values = self._restore_file_values(master) | {"lifts": folder_of(master, master.run, StepName.START_LIFT)}
         question = "the file is scheduled for the next pod start, or this run has let the host start since"
         return look("commit/is_scheduled.sh", values, question, timeouts.HASH_S)
 
-    def _scheduled(self, master: Master) -> dict[str, str]:
+    def _restore_file_values(self, master: Master) -> dict[str, str]:
         return {"path": f"{master.etcd.data}/restore.db", "sha256": self.snapshot.sha256}
 
     def proven(self, master: Master) -> Iterable[Step]:
+        """Yield the step that renames a leftover restore.db, so that the next start does not restore it again."""
         yield script_step(
             StepName.START_DISARM,
             master,

@@ -1,6 +1,6 @@
-"""The steps and the barrier of phase api: each host starts its API server, then its controllers.
+"""The steps and the barrier of the api phase, in which each host starts its API server and then its controllers.
 
-The steps of a host travel in one call and run detached, so the controllers start even if the laptop is gone.
+A host's steps are sent in one SSH call and run detached, so the controllers start even if the laptop disconnects.
 """
 
 from __future__ import annotations
@@ -21,36 +21,42 @@ from orchestrator.core.proof.api_answers import API_READY
 
 @dataclass(frozen=True, slots=True)
 class ApiStart:
-    """Plans the start of API servers and controllers. ``undone`` is the run that stopped them, if not this one."""
+    """The planner for starting API servers and controllers.
+
+    ``stopped_by`` is the run that stopped them. It is empty if ``run`` stopped them itself.
+    """
 
     distro: Distro
     run: str
     undone: str = ""
 
     def steps(self, machine: Master | ApiHost, *, waits: bool = True) -> Iterable[Step]:
-        """Start what does not start with etcd. ``waits``: the API server is expected to become ready."""
-        host, view, stopped_by = machine.host, machine.view, self.undone or self.run
+        """Yield the steps that start the components which do not start together with etcd.
+
+        With ``wait_for_ready``, the controllers start only after the API server is ready or a timeout has passed.
+        """
+        host, facts, stopped_by = machine.host, machine.view, self.undone or self.run
         if isinstance(machine, ApiHost):
             yield script_step(StepName.API_LIFT, machine, "lift the hold", {"undone": self.undone}, rerunnable=True)
-        if api := self.distro.start_api(host, view, stopped_by):
-            yield call_step(StepName.API_START, machine, "start the API server", api)
-        controllers = self.distro.start_controllers(host, view, stopped_by)
-        if controllers and api and waits:
-            yield self._wait(machine)
+        if start_api := self.distro.start_api(host, facts, stopped_by):
+            yield call_step(StepName.API_START, machine, "start the API server", start_api)
+        controllers = self.distro.start_controllers(host, facts, stopped_by)
+        if controllers and start_api and waits:
+            yield self._wait_step(machine)
         if controllers:
             yield call_step(StepName.API_CONTROLLERS, machine, "start controller-manager and scheduler", controllers)
 
     def barrier(self, machines: Iterable[Master | ApiHost]) -> Probe | None:
-        """Ask whether each API server is ready and the controllers run; None without API servers."""
-        looks = tuple(self._look(machine) for machine in machines if machine.view.api.is_installed)
-        return Probe(looks=looks, wait_s=timeouts.READY_WAIT_S) if looks else None
+        """Return the probe for ready API servers and running controllers, or None if there is no API server."""
+        queries = tuple(self._ready_query(machine) for machine in machines if machine.view.api.is_installed)
+        return Probe(looks=queries, wait_s=timeouts.READY_WAIT_S) if queries else None
 
     def lifts(self, machine: Master | ApiHost) -> str:
-        """Return the folder of the step that lets the host's API server start again."""
-        apart = self.distro.start_api(machine.host, machine.view, self.run)
-        return folder_of(machine, self.run, StepName.API_START if apart else StepName.START_LIFT)
+        """Return the marker directory of the step that allows the host's API server to start again."""
+        starts_separately = self.distro.start_api(machine.host, machine.view, self.run)
+        return folder_of(machine, self.run, StepName.API_START if starts_separately else StepName.START_LIFT)
 
-    def _wait(self, machine: Master | ApiHost) -> Step:
+    def _wait_step(self, machine: Master | ApiHost) -> Step:
         seconds = timeouts.CONTROLLERS_AFTER_S
         return script_step(
             StepName.API_WAIT,
@@ -61,8 +67,8 @@ class ApiStart:
             rerunnable=True,
         )
 
-    def _look(self, machine: Master | ApiHost) -> Query:
-        """One look asks both, so that it can travel with the host's steps."""
+    def _ready_query(self, machine: Master | ApiHost) -> Query:
+        """Return a single query for the API server and the controllers, so that it fits into the steps' SSH call."""
         controllers = self.distro.controllers(machine.host, machine.view)
         names = {"controller_pods": " ".join(controllers.pods), "controller_units": " ".join(controllers.units)}
         values: Values = {
@@ -70,6 +76,6 @@ class ApiStart:
             **api_values(machine.host, machine.view, self.run),
             **{key: words for key, words in names.items() if words},
         }
-        question = "the API server on this host says that it is ready"
+        question = "the API server on this host reports that it is ready"
         question += ", and controller-manager and scheduler run" if any(names.values()) else ""
         return Query(host=machine.name, call=look(API_READY, values, question))

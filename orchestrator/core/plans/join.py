@@ -1,8 +1,8 @@
-"""The plan to let one member join the others, a new one or one that has failed: it copies their data. Pure.
+"""The plan that lets one new or failed member join the cluster and copy the data of the other members.
 
-The cluster serves throughout: the other members are not stopped. A vendor's agent does it on request. Without an agent
-the member is removed, its data set aside, added and started (``rejoin.py``). Only the member's own data is lost, which
-the others have.
+The other members keep serving throughout. If the distribution has a vendor's agent, the agent replaces the member on
+request. Otherwise the plan removes the member, sets its data aside, adds it again and starts it (see ``rejoin.py``).
+Only the joining member's own data is discarded, and the other members have a copy of that data.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from orchestrator.core.plans.steps import claim_phase, equal, look, one, release
 
 @dataclass(frozen=True, slots=True)
 class Join:
-    """Plans the join of the member of ``host``."""
+    """The planner for joining the member on ``host``. ``etcd_binary`` is a binary that the operator supplies."""
 
     inventory: Inventory
     views: Mapping[str, HostFacts]
@@ -35,17 +35,19 @@ class Join:
     brought: ToolFile | None = None
 
     def phases(self) -> tuple[Phase, ...]:
-        """The phases of a restore that one member needs."""
+        """Return the phases of the join."""
         before = (
             claim_phase(self._masters, self.laptop),
             safeguard_phase(tuple(master for master in self._masters if master.name != self.host), self.distro),
         )
         if self.distro.aided:
             title = "prove that all members agree"
-            start = Phase(name=PhaseName.START, title=title, barrier=self._equal, destructive=True)
-            return (*before, self._order(), start, self._release())
-        rejoin = Rejoin(self._failed, self._others, self.distro, self.inventory.policies.stop_timeout, self.brought)
-        after = (rejoin.start(self._equal), *rejoin.api(), self._release(*rejoin.let_go()))
+            start = Phase(name=PhaseName.START, title=title, barrier=self._equal_data_probe, destructive=True)
+            return (*before, self._agent_phase(), start, self._release_phase())
+        rejoin = Rejoin(
+            self._joining, self._healthy_peers, self.distro, self.inventory.policies.stop_timeout, self.brought
+        )
+        after = (rejoin.start(self._equal_data_probe), *rejoin.api(), self._release_phase(*rejoin.let_go()))
         return (*before, *rejoin.before(), *after)
 
     @property
@@ -53,43 +55,41 @@ class Join:
         return masters_of(self.inventory, self.views, self.run)
 
     @property
-    def _failed(self) -> Master:
+    def _joining(self) -> Master:
         (failed,) = (master for master in self._masters if master.name == self.host)
         return failed
 
     @property
-    def _others(self) -> tuple[Master, ...]:
-        """The masters that answer with a quorum. A check has shown that they are enough."""
+    def _healthy_peers(self) -> tuple[Master, ...]:
+        """The other masters that report a quorum. A preflight check has verified that there are enough of them."""
         return tuple(master for master in self._masters if master.name != self.host and master.view.member.has_quorum)
 
-    def _order(self) -> Phase:
-        master = self._failed
+    def _agent_phase(self) -> Phase:
+        master = self._joining
         data = master.etcd.data
         values = {"state": master.state, "run": master.run, "data": data}
-        obeyed = look("commit/is_reinitialized.sh", values, "the pod has obeyed, and left a new command-result")
-        title, order = self.distro.replace_member(master.view)
+        is_replaced = look("commit/is_reinitialized.sh", values, "the pod has left a new command-result")
+        title, request = self.distro.replace_member(master.view)
         step = Step(
             id=f"{StepName.COMMIT_REINIT}/{master.name}",
             host=master.name,
             title=title,
-            act=order,
-            done_if=one(
-                master,
-                obeyed,
-                wait_s=timeouts.PROVEN_WAIT_S,
-            ),
+            act=request,
+            done_if=one(master, is_replaced, wait_s=timeouts.PROVEN_WAIT_S),
             rerunnable=True,
         )
-        what = "remove the member, and let it rejoin the others"
-        return Phase(name=PhaseName.COMMIT, title=what, steps=(step,), destructive=True)
+        phase_title = "remove the member, and let it rejoin the others"
+        return Phase(name=PhaseName.COMMIT, title=phase_title, steps=(step,), destructive=True)
 
     @property
-    def _equal(self) -> Probe:
-        clusters = {
-            view.member.live.cluster_id for name, view in self.views.items() if name != self.host and view.member.live
+    def _equal_data_probe(self) -> Probe:
+        cluster_ids = {
+            facts.member.live.cluster_id
+            for name, facts in self.views.items()
+            if name != self.host and facts.member.live
         }
-        return equal(self._masters, {"cluster_id": clusters.pop()} if len(clusters) == 1 else {}, serving=True)
+        return equal(self._masters, {"cluster_id": cluster_ids.pop()} if len(cluster_ids) == 1 else {}, serving=True)
 
-    def _release(self, *before: Step) -> Phase:
-        steps = (*before, *(release_step(master) for master in self._masters))
+    def _release_phase(self, *first_steps: Step) -> Phase:
+        steps = (*first_steps, *(release_step(master) for master in self._masters))
         return Phase(name=PhaseName.RELEASE, title="release the hosts", steps=steps)

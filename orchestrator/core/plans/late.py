@@ -1,14 +1,17 @@
-"""In which phases of a restore a quorum may go on without a late master. Pure; `core.runs.late` carries it out.
+"""Selection of the restore phases in which a quorum may continue without a late master.
 
-Only the manual strategy allows it: its cluster has a new id, so an old member can never join.
+A master is late if it is unreachable, fails or is too slow. `core.runs.late` applies this selection during a run. Only
+the manual strategy allows late masters: its restored cluster has a new id, so an old member can never join it.
 
-From phase start on it is always safe. Every master has the restored data, and nothing of its old control plane is
-alive: it can only stay down or join the others.
+From the start phase on, continuing is always safe. Every master has the restored data, and none of its old control
+plane is running, so a late master can only stay down or join the others.
 
-Earlier, its old etcd and its old API server may live on. They do no harm if the master is self-contained: the old etcd
-has no quorum, so it takes no write; the old API server knows no other etcd, and the old controllers no other API
-server. It fails /readyz, but still answers reads from its cache. On any other master, old caches would meet the
-restored data, and old controllers would write there: then all wait until the barrier of commit has seen them dead.
+Before the start phase, a late master's old etcd and old API server may still be running. They are harmless if the
+master is self-contained, which means that its API server uses only the local etcd, and its controllers use only the
+local API server. The old etcd has no quorum, so it accepts no writes. The old API server fails /readyz, although it
+still serves reads from its cache. If a master is not self-contained, its old caches would mix with the restored data,
+and its old controllers would write to the restored cluster. In that case, the run waits for all masters until the
+barrier of the commit phase has confirmed that those processes are gone.
 """
 
 from __future__ import annotations
@@ -25,30 +28,36 @@ from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.plans.master import Master
 from orchestrator.core.runs.late import balancer_advice
 
-_STARTING = (PhaseName.START, PhaseName.API)
-_STOPPING = (PhaseName.STOP, PhaseName.DOWN, PhaseName.KEEP, PhaseName.COMMIT)
+_START_PHASES = (PhaseName.START, PhaseName.API)
+_STOP_TO_COMMIT_PHASES = (PhaseName.STOP, PhaseName.DOWN, PhaseName.KEEP, PhaseName.COMMIT)
 
 
 def mark_by_quorum(
     phases: Sequence[Phase], inventory: Inventory, masters: Sequence[Master], *, bumps: bool
 ) -> tuple[Phase, ...]:
-    """The phases of a manual restore, with a mark on each that a quorum may go through without a late master.
+    """Return the phases of a manual restore, with ``by_quorum`` set on those that may run without a late master.
 
-    Without a revision bump, a client that has read from an old API server would never list again. Persistent volumes
-    are put back while all masters are down: nobody can do that later for one of them.
+    The phases before the start also require a revision bump and an empty volumes phase. Without a bump, a client that
+    has read from an old API server would never list its objects again. Persistent volumes are restored while all
+    masters are down, which cannot be repeated later for one master.
     """
     has_volumes = any(phase.steps for phase in phases if phase.name is PhaseName.VOLUMES)
-    is_early = bumps and not has_volumes and _are_self_contained(inventory, masters)
-    names = (*_STOPPING, *_STARTING) if is_early else _STARTING
+    can_start_early = bumps and not has_volumes and _are_self_contained(inventory, masters)
+    names = (*_STOP_TO_COMMIT_PHASES, *_START_PHASES) if can_start_early else _START_PHASES
     marked = [phase.model_copy(update={"by_quorum": phase.name in names}) for phase in phases]
     if inventory.policies.late_master is LateMaster.WAIT:
         return tuple(marked)
-    note = f"from here on, a quorum goes on without a late master, and `resume` restores it; {balancer_advice(marked)}"
+    note = (
+        f"from here on, a quorum continues without a late master, and `resume` restores it; {balancer_advice(marked)}"
+    )
     return tuple(phase.model_copy(update={"note": note}) if phase.name is names[0] else phase for phase in marked)
 
 
 def _are_self_contained(inventory: Inventory, masters: Sequence[Master]) -> bool:
-    """If the old cluster has the same members as the restored one, late masters are a minority of it, too."""
+    """Return whether every master is self-contained, and the old cluster has the same members as the restored one.
+
+    With the same members, the late masters are also a minority of the old cluster.
+    """
     restored = {url for master in masters for url in master.etcd.peer_urls.split(",")}
     old = [live.members.values() for master in masters if (live := master.view.member.live)]
     return (
@@ -60,30 +69,35 @@ def _are_self_contained(inventory: Inventory, masters: Sequence[Master]) -> bool
 
 
 def _is_self_contained(master: Master) -> bool:
-    """Whether its API server is known to use only its member, and its controllers only its API server."""
-    view, etcd = master.view, master.etcd
+    """Return whether the master's API server uses only the local etcd, and its controllers only that API server."""
+    facts, etcd = master.view, master.etcd
     member_address = "" if is_loopback(etcd.client_address) else etcd.client_address
-    return _are_here(view.api.etcd_servers, member_address, port_of(etcd.client_url), view) and all(
-        _are_here(_api_servers_of(part, view), view.api.address, view.api.port, view) for part in CONTROLLERS
+    return _are_local(facts.api.etcd_servers, member_address, port_of(etcd.client_url), facts) and all(
+        _are_local(_api_server_urls(part, facts), facts.api.address, facts.api.port, facts) for part in CONTROLLERS
     )
 
 
-def _api_servers_of(part: Part, view: HostFacts) -> Sequence[str]:
-    flags = dict(flag for pod in view.pods if pod.part is part for flag in pod.flags)
+def _api_server_urls(part: Part, facts: HostFacts) -> Sequence[str]:
+    flags = dict(flag for pod in facts.pods if pod.part is part for flag in pod.flags)
     if "master" in flags:  # it overrides the kubeconfig
         return [flags["master"]]
-    return [url for path, url in view.needs.servers if path == flags.get("kubeconfig")]
+    return [url for path, url in facts.needs.servers if path == flags.get("kubeconfig")]
 
 
-def _are_here(urls: Sequence[str], bound: str, port: int, view: HostFacts) -> bool:
-    """Whether there are URLs, and all lead to the server at that port of this host. If it is ``bound`` to one address,
-    a proxy to other hosts may have the same port at another one."""
+def _are_local(urls: Sequence[str], bound_address: str, port: int, facts: HostFacts) -> bool:
+    """Return whether there is at least one URL, and every URL points to the local server on ``port``.
 
-    def is_here(name: str) -> bool:
-        addresses = ("127.0.0.1",) if name == "localhost" else view.machine.resolves.get(name) or (name,)
-        return all(it == bound if bound else is_loopback(it) or it in view.machine.own_addresses for it in addresses)
+    If the server listens only on ``bound_address``, the host's other addresses do not count: a proxy to other hosts may
+    use the same port there.
+    """
+
+    def is_local(name: str) -> bool:
+        addresses = ("127.0.0.1",) if name == "localhost" else facts.machine.resolves.get(name) or (name,)
+        if bound_address:
+            return all(address == bound_address for address in addresses)
+        return all(is_loopback(address) or address in facts.machine.own_addresses for address in addresses)
 
     try:
-        return bool(urls) and all(is_here(name_of(url)) and port_of(url) == port for url in urls)
+        return bool(urls) and all(is_local(name_of(url)) and port_of(url) == port for url in urls)
     except ValueError:  # not a URL
         return False

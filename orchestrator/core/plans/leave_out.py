@@ -1,10 +1,13 @@
-"""Removes lost masters from a plan, so that its run can continue without them. Pure.
+"""Removal of lost masters from a plan, so that its run can continue without them.
 
-It is the same run: what was done on the other masters stays done, and the rest is done on them alone. That is safe in
-every phase, because the operator has confirmed that a left-out master never starts on its old disk: before the start
-the others agree on the snapshot without it, and after the start they are a quorum without it. If it starts anyway
-before the run has started it, its own hold keeps it down. If the others are too few for a quorum, the run can only be
-undone; a new one restores exactly the masters that are left.
+The run keeps its id. Finished steps stay finished, and the remaining steps run only on the remaining masters. This is
+safe in every phase, because the operator has confirmed that a left-out master will never boot from its old disk.
+Before the start phase, the remaining masters agree on the snapshot among themselves. After that phase, they are a
+quorum. If a left-out master boots anyway before the run has started it, its services are still held down. If too few
+masters remain for a quorum, the run can only be undone, and a new run then restores exactly the remaining masters.
+
+Do not reword the notes that this module writes into phases. A plan that an earlier release has reduced is compared
+with the plan that this release computes.
 """
 
 from __future__ import annotations
@@ -22,44 +25,51 @@ from orchestrator.errors import NextStep, RefusedError
 
 
 def leave_out(plan: Plan, names: Collection[str]) -> Plan:
-    """The plan without these masters, unchanged if it leaves them out already. Raises UsageError for a host that is
-    not a master."""
+    """Return the plan without the named masters, or the same plan if they are already left out.
+
+    Raises UsageError if a name is not that of a master.
+    """
     inventory = plan.inventory.leave_out(names)
     if inventory == plan.inventory:
         return plan
     gone = {host.name for host in inventory.left_out}
     masters = tuple(host.name for host in inventory.masters)
-    phases = tuple(_phase(phase, gone, masters) for phase in plan.phases)
+    phases = tuple(_reduce_phase(phase, gone, masters) for phase in plan.phases)
     facts = tuple(fact for fact in plan.facts if fact.host not in gone)
-    before = never_start(plan.inventory, plan.strategy, plan.members)
-    now = never_start(inventory, plan.strategy, plan.members)
-    lost = (*(text for text in plan.lost if text not in before), *now)
+    old_warnings = never_start(plan.inventory, plan.strategy, plan.members)
+    new_warnings = never_start(inventory, plan.strategy, plan.members)
+    lost = (*(text for text in plan.lost if text not in old_warnings), *new_warnings)
     phases = fit_quorum(plan.kind, inventory, phases)
     changes = {"inventory": inventory, "phases": phases, "facts": facts, "lost": lost}
     return plan.model_copy(update=changes | ({"format": PLAN_FORMAT} if plan.can_run else {}))
 
 
 def refuse_minority(plan: Plan, way_out: NextStep) -> None:
-    """Raises RefusedError if the remaining masters cannot be a quorum of the cluster that this run restores. Its list
-    of members is made: it is staged, or in the manifests. ``way_out`` is the command that ends the run."""
-    left, members = len(plan.masters), len(plan.members)
-    if 2 * left <= members:
+    """Raise RefusedError if the remaining masters cannot form a quorum of the cluster that this run restores.
+
+    The cluster's member list can no longer change: it is part of the staged data or of the manifests. ``way_out`` is
+    the command to suggest for ending the run.
+    """
+    remaining, members = len(plan.masters), len(plan.members)
+    if 2 * remaining <= members:
         raise RefusedError(
-            f"{left} of {members} members would remain, which is not a quorum; give the run up, and restore without "
-            "the lost masters: the manual strategy needs only one master",
+            f"{remaining} of {members} members would remain, which is not a quorum; give the run up, and restore "
+            "without the lost masters: the manual strategy needs only one master",
             way_out,
         )
 
 
 def fit_quorum(kind: PlanKind, inventory: Inventory, phases: tuple[Phase, ...]) -> tuple[Phase, ...]:
-    """The phases, if these masters may have a quorum. Else an abort or a rollback waits for none, and restarts no
-    worker: it frees the masters for a new restore."""
+    """Remove the quorum waits and worker restarts from an abort or a rollback that has too few masters for a quorum.
+
+    Such an undo only frees the masters for a new restore. The phases of any other plan are returned unchanged.
+    """
     if kind not in ("abort", "rollback") or len(inventory.masters) > len(inventory.left_out):
         return phases
-    return tuple(_unwaiting(phase) for phase in phases)
+    return tuple(_without_quorum_wait(phase) for phase in phases)
 
 
-def _unwaiting(phase: Phase) -> Phase:
+def _without_quorum_wait(phase: Phase) -> Phase:
     note = "too few masters are left for a quorum: "
     if phase.name is PhaseName.WORKERS:
         return phase.model_copy(update={"steps": (), "barrier": None, "note": f"{note}no worker is restarted"})
@@ -70,35 +80,35 @@ def _unwaiting(phase: Phase) -> Phase:
     return phase.model_copy(update={"steps": steps, "barrier": None, "note": f"{note}nothing waits for it"})
 
 
-def _phase(phase: Phase, gone: Collection[str], masters: Sequence[str]) -> Phase:
+def _reduce_phase(phase: Phase, gone: Collection[str], masters: Sequence[str]) -> Phase:
     orphans = {step.host for step in phase.steps if isinstance(step.act, Push) and step.act.source_host in gone}
     if phase.name is PhaseName.SAFEGUARD and (orphans or any(step.host in gone for step in phase.steps)):
-        # The source or the second copy is lost. A snapshot that was taken stays, and nothing waits for more.
+        # The host with the safety snapshot or its copy is lost. Keep any snapshot already taken, and skip the rest.
         return phase.model_copy(
             update={"steps": (), "barrier": None, "note": "not completed: a master was lost during it"}
         )
     return phase.model_copy(
         update={
-            "steps": tuple(found for step in phase.steps if (found := _step(step, gone, masters))),
-            "requires": _probe(phase.requires, gone),
-            "barrier": _probe(phase.barrier, gone),
+            "steps": tuple(reduced for step in phase.steps if (reduced := _reduce_step(step, gone, masters))),
+            "requires": _reduce_probe(phase.requires, gone),
+            "barrier": _reduce_probe(phase.barrier, gone),
         }
     )
 
 
-def _step(step: Step, gone: Collection[str], masters: Sequence[str]) -> Step | None:
+def _reduce_step(step: Step, gone: Collection[str], masters: Sequence[str]) -> Step | None:
     step = with_masters(step, masters)
     if step.host in gone:
-        # The marker of the operator's answer is on the first master. If that is lost, another master has it.
-        return _moved(step, masters[0]) if isinstance(step.act, Pause | LocalHook) else None
+        # The first master only stores the markers of pauses and laptop hooks, so another master can take its place.
+        return _move_to_host(step, masters[0]) if isinstance(step.act, Pause | LocalHook) else None
     return step.model_copy(
-        update={"requires": _probe(step.requires, gone), "done_if": _probe(step.done_if, gone)},
+        update={"requires": _reduce_probe(step.requires, gone), "done_if": _reduce_probe(step.done_if, gone)},
     )
 
 
-def _moved(step: Step, heir: str) -> Step:
-    return step.model_copy(update={"id": f"{step.name}/{heir}", "host": heir})
+def _move_to_host(step: Step, host: str) -> Step:
+    return step.model_copy(update={"id": f"{step.name}/{host}", "host": host})
 
 
-def _probe(probe: Probe | None, gone: Collection[str]) -> Probe | None:
+def _reduce_probe(probe: Probe | None, gone: Collection[str]) -> Probe | None:
     return ask_others(probe, gone) if probe else None

@@ -1,8 +1,10 @@
-"""The manual strategy: etcd's own tool restores into a folder next to the live one; two renames replace that. Pure.
+"""The manual strategy: etcdutl restores into a directory beside the live data, and two renames swap it in.
 
-Vendor's page, "Manual restoration of a snapshot"; etcd's documentation, "Disaster recovery". The restore itself, the
-slow part, runs while the old etcd still serves. Every run has its own cluster token: if an old member starts again, its
-cluster id differs, and all members refuse it (etcd 3.5, server/etcdserver/api/rafthttp/http.go).
+The restore itself is the slow part, and runs while the old etcd still serves. Every run has its own cluster token. If
+an old member starts again, it therefore has a different cluster id, and the restored members reject it (etcd 3.5,
+server/etcdserver/api/rafthttp/http.go).
+
+Sources: the vendor's page "Manual restoration of a snapshot", and "Disaster recovery" in etcd's documentation.
 """
 
 from __future__ import annotations
@@ -30,8 +32,13 @@ from orchestrator.etcd.snapshot import SnapshotFacts
 
 @dataclass(frozen=True, slots=True)
 class Manual:
-    """Implements ``plans.strategy.Strategy``. ``tool`` is the operator's own etcdutl, if they name one. ``origin`` has
-    the snapshot already."""
+    """The ``Strategy`` that restores the snapshot with etcd's own restore tool.
+
+    Attributes:
+        tool: The etcdutl binary that the operator supplies, if any.
+        origin: The location of the snapshot, if it is already on a master.
+        bump: The amount by which the restore raises etcd's revision, if at all.
+    """
 
     snapshot: SnapshotFacts
     masters: Sequence[Master]
@@ -50,24 +57,28 @@ class Manual:
 
     @property
     def token(self) -> str:
+        """The cluster token of this run."""
         return token_of(self.run)
 
     @property
     def initial_cluster(self) -> dict[str, str]:
-        """The peer URLs of the restored members: exactly the masters that are restored.
+        """The peer URLs by member name, for exactly the masters that are restored.
 
-        A manifest may list more: etcd ignores its `--initial-cluster` if there is a log (etcd 3.5,
-        server/etcdserver/bootstrap.go)."""
+        A manifest may list more members. That is harmless, because etcd ignores `--initial-cluster` once it has a WAL
+        (etcd 3.5, server/etcdserver/bootstrap.go).
+        """
         return {master.etcd.member: master.etcd.peer_urls for master in self.masters}
 
     @property
     def expected(self) -> Restored:
+        """The state that every restored member must report, including the predicted cluster id."""
         ids = predict_ids({name: urls.split(",") for name, urls in self.initial_cluster.items()}, self.token)
         return restored_from(self.snapshot, self.bump, ids.cluster)
 
     def stage(self, master: Master) -> Iterable[Step]:
+        """Yield the steps that copy the snapshot and the restore tool, and then restore into the staging directory."""
         yield push_step(StepName.STAGE_PUSH, master, self.snapshot, "copy the snapshot", self.origin)
-        yield self._bring_tool(master)
+        yield self._tool_step(master)
         yield script_step(
             StepName.STAGE_RESTORE,
             master,
@@ -75,21 +86,21 @@ class Manual:
             self._restore_values(master),
             timeout_s=timeouts.COPY_S,
             rerunnable=True,
-            undo="remove the folder",
+            undo="remove the directory",
         )
 
-    def _bring_tool(self, master: Master) -> Step:
+    def _tool_step(self, master: Master) -> Step:
         if self.tool:
-            act = Push(path=master.tool, sha256=self.tool.sha256, size_bytes=self.tool.size_bytes)
+            push = Push(path=master.tool, sha256=self.tool.sha256, size_bytes=self.tool.size_bytes)
             return Step(
                 id=f"{StepName.STAGE_TOOL}/{master.name}",
                 host=master.name,
                 title=f"copy {self.tool.path}",
-                act=act,
+                act=push,
                 rerunnable=True,
                 undo="remove the copy",
             )
-        tool = self._found(master)
+        tool = self._host_tool(master)
         return script_step(
             StepName.STAGE_TOOL,
             master,
@@ -108,13 +119,13 @@ class Manual:
         )
 
     @staticmethod
-    def _found(master: Master) -> Tool:
-        found = best_tool(master.view.member.tools, master.view.member.version)
-        assert found is not None  # without one a check blocks the plan
-        return found
+    def _host_tool(master: Master) -> Tool:
+        tool = best_tool(master.view.member.tools, master.view.member.version)
+        assert tool is not None  # a preflight check blocks the plan if the host has no restore tool
+        return tool
 
     def _restore_values(self, master: Master) -> dict[str, str]:
-        etcd, watched = master.etcd, master.view.member.has_quorum
+        etcd, is_serving = master.etcd, master.view.member.has_quorum
         members = sorted(self.initial_cluster.items())
         cluster = ",".join(f"{name}={url}" for name, urls in members for url in urls.split(","))
         return client_values(etcd) | {
@@ -129,10 +140,11 @@ class Manual:
             "token": self.token,
             "peer_url": etcd.peer_urls,
             "owner": owner_of(master.view, (other.view for other in self.masters)),
-            "client_url": etcd.gateway_url if watched else "",
+            "client_url": etcd.gateway_url if is_serving else "",
         }
 
     def staged(self, master: Master) -> Script:
+        """Return the query that checks the snapshot's hash, and that the staged data is complete."""
         values = {
             "path": master.snapshot,
             "sha256": self.snapshot.sha256,
@@ -141,10 +153,11 @@ class Manual:
             "staged": master.staged,
             "staged_wal": master.staged_wal,
         }
-        question = "the snapshot is the right one, and what was restored from it is whole"
+        question = "the snapshot is the right one, and the data restored from it is complete"
         return look("stage/is_staged.sh", values, question, timeouts.HASH_S)
 
     def keep(self, master: Master) -> Step:
+        """Return the step that moves the old data aside."""
         return script_step(
             StepName.KEEP_ASIDE,
             master,
@@ -162,6 +175,7 @@ class Manual:
         )
 
     def commit(self, master: Master) -> Iterable[Step]:
+        """Yield the step that renames the staged data into place."""
         yield script_step(
             StepName.COMMIT_PLACE,
             master,
@@ -178,6 +192,7 @@ class Manual:
         )
 
     def in_place(self, master: Master) -> Script:
+        """Return the query that checks that the restored data is in place, or that the hold was lifted since."""
         values = {
             "state": master.state,
             "run": self.run,
@@ -189,12 +204,14 @@ class Manual:
         return look("commit/is_placed.sh", values, question)
 
     def committed(self, master: Master) -> Script:
+        """Return ``in_place_query``, which already allows for a lifted hold."""
         return self.in_place(master)
 
     def proven(self, master: Master) -> Iterable[Step]:
+        """Return no steps, because this strategy has nothing to clean up after the start."""
         return ()
 
 
 def token_of(run: str) -> str:
-    """The cluster token of a run's restore."""
+    """Return the etcd cluster token that the run restores with."""
     return f"kr-{run}"

@@ -1,11 +1,11 @@
-"""A master, and a host with an API server alone, as plans need them: paths, names, programs."""
+"""Hosts as the planners see them, with the paths that a run uses on each."""
 
 from __future__ import annotations
 
 import posixpath
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 from orchestrator.core.hosts.etcd_config import EtcdConfig
 from orchestrator.core.hosts.host_facts import HostFacts
@@ -14,7 +14,7 @@ from orchestrator.core.inventory.inventory import Host, Inventory
 
 @dataclass(frozen=True, slots=True)
 class Master:
-    """One master with what the planner needs to know of it."""
+    """A master with its facts, its etcd configuration and the id of the run whose paths the properties return."""
 
     host: Host
     view: HostFacts
@@ -23,73 +23,87 @@ class Master:
 
     @property
     def name(self) -> str:
+        """The host's name in the inventory."""
         return self.host.name
 
     @property
     def state(self) -> str:
+        """The directory in which this tool stores its state on the host."""
         return self.host.paths.state
 
     @property
     def folder(self) -> str:
-        """The run's folder on this host."""
+        """The run's directory on this host."""
         return f"{self.state}/{self.run}"
 
     @property
     def snapshot(self) -> str:
+        """The path of the run's copy of the snapshot."""
         return f"{self.folder}/snapshot.db"
 
     @property
     def kept(self) -> str:
-        """The path of the old member folder: next to the data folder, or in it if that is its own filesystem."""
+        """The path to which the old member directory is moved.
+
+        It is next to the data directory, or inside it if the data directory is a filesystem of its own.
+        """
         return (
             f"{self.etcd.data}.kr-{self.run}" if self.view.volume.keeps_beside else f"{self.etcd.data}/.kr-{self.run}"
         )
 
     @property
     def kept_wal(self) -> str:
-        """The path of the old log, if it is outside the data: in the log's own folder, which may be a mount point."""
+        """The path to which a separate WAL is moved, or empty if the WAL is in the data directory.
+
+        It is inside the WAL directory, because that directory may be a mount point.
+        """
         return f"{self.etcd.wal_dir}/.kr-{self.run}" if self.etcd.wal_dir else ""
 
     @property
     def wal_and_kept(self) -> tuple[str, ...]:
-        """The path of a log outside the data, and the path where it is kept; empty if there is no such log."""
+        """The separate WAL directory and the path to which its files are moved, or nothing without a separate WAL."""
         return (self.etcd.wal_dir, self.kept_wal) if self.etcd.wal_dir else ()
 
     @property
     def kept_words(self) -> str:
-        """Where the old data is kept, and how, in words."""
-        apart = f"; its log, file by file, to {self.kept_wal}" if self.etcd.wal_dir else ""
-        return f"{self.kept}, by a rename{apart}"
+        """The phrase for step titles that says where and how the old data is moved."""
+        wal = f"; its WAL, file by file, to {self.kept_wal}" if self.etcd.wal_dir else ""
+        return f"{self.kept}, by a rename{wal}"
 
     @property
     def staged(self) -> str:
-        """The folder that the manual strategy restores to: next to the live one, so that a rename is enough."""
+        """The directory that the manual strategy restores into. It is beside the live data, so a rename suffices."""
         return f"{posixpath.dirname(self.etcd.member_path)}/.kr-{self.run}.staged"
 
     @property
     def staged_wal(self) -> str:
+        """The directory that a separate WAL is restored into, or empty if the WAL is in the data directory."""
         return f"{self.kept_wal}.staged" if self.etcd.wal_dir else ""
 
     @property
     def tool(self) -> str:
-        """The run's own copy of etcd's restore tool."""
+        """The path of the run's copy of etcd's restore tool."""
         return f"{self.folder}/etcdutl"
 
     @property
     def program(self) -> str:
-        """The path of etcd's program: the host's own, or the run's copy."""
+        """The path of the etcd binary: the installed one if there is one, and otherwise the run's copy."""
         return self.etcd.program or f"{self.folder}/etcd"
 
     @property
     def left_by_join(self) -> tuple[str, ...]:
-        """The paths that ``join.sh`` and the step before it leave if they do not finish: the log that etcd writes
-        first, which begins as `.tmp` (etcd 3.5, server/storage/wal/wal.go), the client socket, and a program."""
-        program = () if self.etcd.program else (self.program, f"{self.program}.part")
-        log = (self.staged_wal, f"{self.staged_wal}.tmp") if self.staged_wal else ()
-        return (*log, f"{posixpath.dirname(self.etcd.member_path)}/kr-{self.run}:0", *program)
+        """The paths that an unfinished join may leave behind.
+
+        These are the staged WAL, which etcd first creates with the suffix `.tmp` (etcd 3.5, server/storage/wal/wal.go),
+        the temporary etcd's client socket, and the run's copy of the etcd binary.
+        """
+        binary = () if self.etcd.program else (self.program, f"{self.program}.part")
+        wal = (self.staged_wal, f"{self.staged_wal}.tmp") if self.staged_wal else ()
+        return (*wal, f"{posixpath.dirname(self.etcd.member_path)}/kr-{self.run}:0", *binary)
 
     @property
     def certificates(self) -> tuple[str, ...]:
+        """The paths of etcd's peer and client CAs, certificates and keys."""
         peer, client = self.etcd.peer_tls, self.etcd.client_tls
         return (peer.ca, peer.cert, peer.key, client.ca, client.cert, client.key)
 
@@ -103,35 +117,40 @@ class ApiHost:
 
     @property
     def name(self) -> str:
+        """The host's name in the inventory."""
         return self.host.name
 
     @property
     def state(self) -> str:
+        """The directory in which this tool stores its state on the host."""
         return self.host.paths.state
 
 
 @dataclass(frozen=True, slots=True)
 class BareHost:
-    """A host whose files a run writes: etcd and the API server may have no configuration there."""
+    """A host to which `put-back` writes files. It may have no configuration for etcd or the API server yet."""
 
     host: Host
     run: str
 
     @property
     def name(self) -> str:
+        """The host's name in the inventory."""
         return self.host.name
 
     @property
     def state(self) -> str:
+        """The directory in which this tool stores its state on the host."""
         return self.host.paths.state
 
     @property
     def files(self) -> str:
-        """The folder with the archive's files."""
+        """The directory into which the archive is unpacked."""
         return f"{self.state}/{self.run}/files"
 
     @property
     def archive(self) -> str:
+        """The path of the archive on the host."""
         return f"{self.files}.tar"
 
 
@@ -139,32 +158,35 @@ class Named(Protocol):
     """Any host of a plan."""
 
     @property
-    def name(self) -> str: ...
+    def name(self) -> str:
+        """The host's name in the inventory."""
 
 
 class Claimant(Named, Protocol):
     """A host that a run claims."""
 
     @property
-    def state(self) -> str: ...
+    def state(self) -> str:
+        """The directory in which this tool stores its state on the host."""
 
     @property
-    def run(self) -> str: ...
+    def run(self) -> str:
+        """The id of the run that claims the host."""
 
 
-Machine = TypeVar("Machine", Master, ApiHost, Master | ApiHost)
+def api_hosts_of(inventory: Inventory, facts_by_host: Mapping[str, HostFacts]) -> tuple[ApiHost, ...]:
+    """Return the hosts that run an API server but no etcd member. Most clusters have none."""
+    return tuple(ApiHost(host, facts_by_host[host.name]) for host in inventory.api_hosts)
 
 
-def api_hosts_of(inventory: Inventory, views: Mapping[str, HostFacts]) -> tuple[ApiHost, ...]:
-    """The hosts with an API server alone; empty if the masters have the API servers."""
-    return tuple(ApiHost(host, views[host.name]) for host in inventory.api_hosts)
+def masters_of(inventory: Inventory, facts_by_host: Mapping[str, HostFacts], run: str) -> tuple[Master, ...]:
+    """Return all masters of the inventory.
 
-
-def masters_of(inventory: Inventory, views: Mapping[str, HostFacts], run: str) -> tuple[Master, ...]:
-    """All masters of the inventory. Their configurations are known: an unreadable one blocks the plan."""
-    found = []
+    Each must have an etcd configuration. A preflight check blocks the plan if one is unreadable.
+    """
+    masters = []
     for host in inventory.masters:
-        etcd = views[host.name].member.config
+        etcd = facts_by_host[host.name].member.config
         assert etcd is not None
-        found.append(Master(host, views[host.name], etcd, run))
-    return tuple(found)
+        masters.append(Master(host, facts_by_host[host.name], etcd, run))
+    return tuple(masters)

@@ -1,6 +1,6 @@
-"""The plans that write the masters' files from an archive, and that undo it. Pure. They start and stop no service.
+"""The plans that write the masters' files from an archive (`put-back`), and that undo or finish such a run.
 
-Every master gets its files first, in the run's folder. Only then the first one is written to its place.
+These plans start and stop no service. No file is installed until every master has its files in the run's directory.
 """
 
 from __future__ import annotations
@@ -22,8 +22,14 @@ from orchestrator.core.text import pluralize
 
 @dataclass(frozen=True, slots=True)
 class Change:
-    """What a host gets: the archive with its files, and the paths that are written. ``units`` are those that would
-    start the control plane. Without ``has_labels`` SELinux's policy gives the labels."""
+    """The files that one host receives.
+
+    Attributes:
+        archive: The archive that contains the files.
+        paths: The paths to write.
+        units: The systemd units that would start the control plane.
+        has_labels: Whether the archive has SELinux labels. If not, the files are labelled by the host's policy.
+    """
 
     archive: FileFacts
     paths: tuple[str, ...]
@@ -33,7 +39,7 @@ class Change:
 
 @dataclass(frozen=True, slots=True)
 class PutBack:
-    """Plans the writing of files. ``changes`` has the hosts that get any."""
+    """The planner for writing files to hosts. ``changes`` lists only the hosts that receive files."""
 
     inventory: Inventory
     changes: Mapping[str, Change]
@@ -41,30 +47,31 @@ class PutBack:
     laptop: str
 
     def phases(self) -> tuple[Phase, ...]:
+        """Return the phases that claim the masters, stage and install the files, and release the masters."""
         hosts = hosts_of(self.inventory, self.run)
         changing = tuple(host for host in hosts if host.name in self.changes)
         return (
-            claim_phase(_masters(hosts), self.laptop),
+            claim_phase(_only_masters(hosts), self.laptop),
             Phase(
                 name=PhaseName.STAGE,
-                title="copy to every master its files",
-                steps=tuple(step for host in changing for step in self._stage(host)),
-                barrier=all_of(changing, _is_unpacked),
+                title="copy each master's files to it",
+                steps=tuple(step for host in changing for step in self._stage_steps(host)),
+                barrier=all_of(changing, _unpacked_query),
             ),
             Phase(
                 name=PhaseName.COMMIT,
-                title="write the files to their places",
-                steps=tuple(self._write(host) for host in changing),
-                requires=all_of(changing, _is_unpacked),
-                barrier=all_of(changing, self._is_in_place),
+                title="install the files",
+                steps=tuple(self._write_step(host) for host in changing),
+                requires=all_of(changing, _unpacked_query),
+                barrier=all_of(changing, self._in_place_query),
             ),
-            _release(hosts, self.run),
+            _release_phase(hosts, self.run),
         )
 
-    def _stage(self, host: BareHost) -> Iterable[Step]:
-        sent = self.changes[host.name].archive
-        push = Push(path=host.archive, sha256=sent.sha256, size_bytes=sent.size_bytes)
-        done = one(host, _is_unpacked(host))  # a laptop that resumes may lack the archive, or its key
+    def _stage_steps(self, host: BareHost) -> Iterable[Step]:
+        archive = self.changes[host.name].archive
+        push = Push(path=host.archive, sha256=archive.sha256, size_bytes=archive.size_bytes)
+        done = one(host, _unpacked_query(host))  # a laptop that resumes may lack the archive, or its key
         yield Step(
             id=f"{StepName.STAGE_PUSH}/{host.name}",
             host=host.name,
@@ -74,15 +81,15 @@ class PutBack:
             rerunnable=True,
         )
         values = {"archive": host.archive, "folder": host.files}
-        title = "unpack them in the run's folder"
+        title = "unpack them in the run's directory"
         yield script_step(StepName.STAGE_UNPACK, host, title, values, done_if=done, rerunnable=True)
 
-    def _write(self, host: BareHost) -> Step:
+    def _write_step(self, host: BareHost) -> Step:
         change = self.changes[host.name]
         return script_step(
             StepName.COMMIT_FILES,
             host,
-            f"write {pluralize(len(change.paths), 'path')}; what is there gets a name with the run's id",
+            f"write {pluralize(len(change.paths), 'path')}; existing files are renamed with the run's id",
             {
                 "from": host.files,
                 "units": " ".join(change.units),
@@ -94,15 +101,20 @@ class PutBack:
             undo="put the old files back",
         )
 
-    def _is_in_place(self, host: BareHost) -> Script:
+    def _in_place_query(self, host: BareHost) -> Script:
         values: Values = {"from": host.files, "paths": self.changes[host.name].paths}
         return look("commit/is_in_place.sh", values, "each path is as in the archive: content, owner and mode")
 
 
 @dataclass(frozen=True, slots=True)
 class UndoPutBack:
-    """Plans the undo of run ``undone``, which has written files, and the deletion of the old ones. ``units`` are those
-    that would start the control plane, by host."""
+    """The planner for undoing or finishing a `put-back` run.
+
+    Attributes:
+        units: The systemd units that would start the control plane, by host.
+        undone: The id of the `put-back` run.
+        run: The id of the new run that undoes or finishes it.
+    """
 
     inventory: Inventory
     units: Mapping[str, tuple[str, ...]]
@@ -111,6 +123,7 @@ class UndoPutBack:
     laptop: str
 
     def undo(self) -> tuple[Phase, ...]:
+        """Return the phases that restore the old files and delete the new ones."""
         hosts = hosts_of(self.inventory, self.run)
         steps = (
             script_step(
@@ -123,56 +136,59 @@ class UndoPutBack:
             )
             for host in hosts
         )
-        barrier = all_of(hosts, self._is_undone)
+        barrier = all_of(hosts, self._undone_query)
         title = "put the old files back"
         return (
-            self._claim(hosts, takes_over=True),
+            self._claim_phase(hosts, takes_over=True),
             Phase(name=PhaseName.COMMIT, title=title, steps=tuple(steps), barrier=barrier),
-            _release(hosts, self.undone, StepName.RELEASE_HOST),
+            _release_phase(hosts, self.undone, StepName.RELEASE_HOST),
         )
 
     def finish(self) -> tuple[Phase, ...]:
+        """Return the phases that delete the old files which the `put-back` run set aside."""
         hosts = hosts_of(self.inventory, self.run)
         title, values = "delete the old files that the run has set aside", {"undone": self.undone}
         steps = [script_step(StepName.RELEASE_OLD_FILES, host, title, values, rerunnable=True) for host in hosts]
         release = [script_step(StepName.RELEASE_HOST, host, "release the host", rerunnable=True) for host in hosts]
         phase = Phase(name=PhaseName.RELEASE, title=title, steps=(*steps, *release), destructive=True)
-        return (self._claim(hosts, takes_over=False), phase)
+        return (self._claim_phase(hosts, takes_over=False), phase)
 
-    def _claim(self, hosts: Iterable[BareHost], *, takes_over: bool) -> Phase:
-        masters = sorted(_masters(hosts), key=lambda host: host.name)
+    def _claim_phase(self, hosts: Iterable[BareHost], *, takes_over: bool) -> Phase:
+        masters = sorted(_only_masters(hosts), key=lambda host: host.name)
         values = {"laptop": self.laptop, "undone": self.undone if takes_over else ""}
         steps = (script_step(StepName.CLAIM_TAKE, host, "claim the host", values, rerunnable=True) for host in masters)
         barrier = all_of(masters, is_ours)
         title = f"take over the hosts from run {self.undone}" if takes_over else "claim the hosts"
         return Phase(name=PhaseName.CLAIM, title=title, steps=tuple(steps), order=Order.SEQUENCE, barrier=barrier)
 
-    def _is_undone(self, host: BareHost) -> Script:
+    def _undone_query(self, host: BareHost) -> Script:
         values = {"state": host.state, "undone": self.undone}
         return look("commit/is_old_files.sh", values, "every old file is back in its place")
 
 
 def hosts_of(inventory: Inventory, run: str) -> tuple[BareHost, ...]:
-    """The hosts whose files an archive has."""
+    """Return the hosts whose files an archive contains: the masters and the API hosts."""
     return tuple(BareHost(host, run) for host in inventory.stopped)
 
 
-def _masters(hosts: Iterable[BareHost]) -> tuple[BareHost, ...]:
+def _only_masters(hosts: Iterable[BareHost]) -> tuple[BareHost, ...]:
     return tuple(host for host in hosts if host.host.role is Role.MASTER)
 
 
-def _is_unpacked(host: BareHost) -> Script:
-    return look("stage/is_unpacked.sh", {"folder": host.files}, "its files are in the run's folder")
+def _unpacked_query(host: BareHost) -> Script:
+    return look("stage/is_unpacked.sh", {"folder": host.files}, "its files are in the run's directory")
 
 
-def _release(hosts: Iterable[BareHost], made_by: str, last: StepName = StepName.RELEASE_CLAIM) -> Phase:
-    """Deletes the copies of the files, which contain keys, and releases the hosts."""
+def _release_phase(
+    hosts: Iterable[BareHost], staging_run: str, release_name: StepName = StepName.RELEASE_CLAIM
+) -> Phase:
+    """Return the phase that deletes the staged files, which contain private keys, and releases the masters."""
     steps = []
     for host in hosts:
-        made = BareHost(host.host, made_by)
-        values: Values = {"undone": made_by, "paths": (made.archive, made.files, f"{made.files}.part")}
+        staged = BareHost(host.host, staging_run)
+        values: Values = {"undone": staging_run, "paths": (staged.archive, staged.files, f"{staged.files}.part")}
         title = "delete the copies of its files"
         steps.append(script_step(StepName.RELEASE_UNSTAGE, host, title, values, rerunnable=True))
         if host.host.role is Role.MASTER:
-            steps.append(script_step(last, host, "release the host", rerunnable=True))
+            steps.append(script_step(release_name, host, "release the host", rerunnable=True))
     return Phase(name=PhaseName.RELEASE, title="release the hosts", steps=tuple(steps))

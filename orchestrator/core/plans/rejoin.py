@@ -1,9 +1,11 @@
-"""Rejoins a failed member without a vendor's agent: remove it, set its data aside, add it, start it. Pure.
+"""The phases that rejoin a failed member without a vendor's agent.
 
-Its own configuration is not changed. Most configurations say `--initial-cluster-state=new`, or name only the members
-of the day it joined. With an empty folder such a member would create a cluster of its own, and its API server would
-serve that. So a separate process of etcd joins first, while the service is held down. After that there is a log, and
-etcd ignores those settings if there is a log (etcd 3.5, server/etcdserver/bootstrap.go).
+They remove the member, set its data aside, add it again and start it. The member's configuration is not changed.
+
+Most configurations say `--initial-cluster-state=new`, or list only the members that existed when the member first
+joined. With an empty data directory, such a member would create a cluster of its own, and its API server would serve
+that empty cluster. So a temporary etcd process joins first, while the real service is held down. The temporary process
+leaves a WAL, and etcd ignores those settings once it has a WAL (etcd 3.5, server/etcdserver/bootstrap.go).
 """
 
 from __future__ import annotations
@@ -29,8 +31,13 @@ from orchestrator.etcd.versions import minor
 
 @dataclass(frozen=True, slots=True)
 class Rejoin:
-    """Plans the rejoin of ``failed``. The first of the ``others`` is asked to remove and to add it. ``brought`` is
-    the operator's own etcd binary."""
+    """The planner for rejoining one failed member.
+
+    Attributes:
+        failed: The master whose member rejoins.
+        others: The healthy masters. The first of them runs the membership changes.
+        etcd_binary: The etcd binary that the operator supplies, if any.
+    """
 
     failed: Master
     others: tuple[Master, ...]
@@ -40,82 +47,84 @@ class Rejoin:
 
     @property
     def services(self) -> Services:
+        """The planner for stopping and holding the failed master's services."""
         return Services(self.distro, self.failed.run, self.stop_timeout_s)
 
     def before(self) -> tuple[Phase, ...]:
-        """The phases until the member has the others' data; its service is still held down."""
+        """Return the phases up to the point where the member has the cluster's data but its service is still held."""
         return self._stage(), self._stop(), self._down(), self._keep(), self._commit()
 
-    def start(self, equal: Probe) -> Phase:
-        """The phase that starts the member with its own configuration. ``equal``: all members agree."""
+    def start(self, barrier: Probe) -> Phase:
+        """Return the phase that starts the member's real service. ``barrier`` checks that all members agree."""
         failed = self.failed
         steps = [
             script_step(
                 StepName.START_LIFT,
                 failed,
                 "lift the hold",
-                requires=self._marked(failed, "joined"),
+                requires=self._marker_probe(failed, "joined"),
                 rerunnable=True,
             )
         ]
-        if admitted := self.distro.admit(failed.host, failed.view, failed.run):
-            steps.append(call_step(StepName.START_ADMIT, failed, "move etcd's manifest back", admitted))
+        if return_manifest := self.distro.admit(failed.host, failed.view, failed.run):
+            steps.append(call_step(StepName.START_ADMIT, failed, "move etcd's manifest back", return_manifest))
         start = self.distro.start(failed.host, failed.view)
         steps.append(call_step(StepName.START_SERVICES, failed, "start the member", start))
-        steps += [self._promote()] if self.learns else []
+        steps += [self._promote_step()] if self.learns else []
         return make_phase(
             PhaseName.START,
             tuple(steps),
             title="start the member, and prove that all members agree",
             order=Order.SEQUENCE,
-            barrier=equal,
+            barrier=barrier,
         )
 
     @property
     def learns(self) -> bool:
-        """Whether it joins as a learner, which has no vote until it is promoted: etcd has them from 3.4 on."""
+        """Whether the member joins as a learner, which has no vote until it is promoted (etcd 3.4 and later)."""
         versions = [minor(other.view.member.version) for other in self.others]
         return all(version and version >= (3, 4) for version in versions)
 
-    def _promote(self) -> Step:
-        asked = self.others[0]
-        values = {"peer_url": self.failed.etcd.peer_url, "member": asked.etcd.member_path, **client_values(asked.etcd)}
+    def _promote_step(self) -> Step:
+        peer = self.others[0]
+        values = {"peer_url": self.failed.etcd.peer_url, "member": peer.etcd.member_path, **client_values(peer.etcd)}
         title = "let the new member vote, once it has the others' data"
         return script_step(
-            StepName.START_PROMOTE, asked, title, values, timeout_s=timeouts.PROVEN_WAIT_S, rerunnable=True
+            StepName.START_PROMOTE, peer, title, values, timeout_s=timeouts.PROVEN_WAIT_S, rerunnable=True
         )
 
     def api(self) -> tuple[Phase, ...]:
-        """The phase of its API server and controllers, if it has any."""
+        """Return the phase that starts the master's API server and controllers, or nothing if it has none."""
         api = ApiStart(self.distro, self.failed.run)
         steps, barrier = tuple(api.steps(self.failed)), api.barrier((self.failed,))
         return (make_phase(PhaseName.API, steps, barrier=barrier),) if steps or barrier else ()
 
     def let_go(self) -> Iterable[Step]:
+        """Yield the step that removes the hold's systemd drop-ins."""
         yield from self.services.let_go(self.failed)
 
     # --- the phases before the start --------------------------------------------------------------------
 
     def _stage(self) -> Phase:
-        """Copies etcd's program out of the pod's image if it is not installed on the host."""
+        """Return the phase that provides an etcd binary, which is copied from the pod's image if none is installed."""
         etcd = self.failed.etcd
-        runnable = look("stage/is_runnable.sh", self._program_values(), "etcd can run outside its service")
+        runnable = look("stage/is_runnable.sh", self._binary_values(), "etcd can run outside its service")
         barrier = one(self.failed, runnable)
         if etcd.program:
-            note = f"etcd's program is {etcd.program}"
-            return make_phase(PhaseName.STAGE, (), title="find etcd's program", note=note, barrier=barrier)
+            note = f"the etcd binary is {etcd.program}"
+            return make_phase(PhaseName.STAGE, (), title="find the etcd binary", note=note, barrier=barrier)
         step = script_step(
             StepName.STAGE_ETCD,
             self.failed,
-            "check that it runs here" if self.brought else f"copy etcd's program from the image {etcd.image}",
+            "check that it runs here" if self.brought else f"copy the etcd binary from the image {etcd.image}",
             program_values(etcd, self.failed.program, is_brought=bool(self.brought)),
             timeout_s=timeouts.COPY_S,
             rerunnable=True,
             undo="remove the copy",
         )
-        return make_phase(PhaseName.STAGE, (*self._bring(), step), title="find etcd's program", barrier=barrier)
+        return make_phase(PhaseName.STAGE, (*self._upload_steps(), step), title="find the etcd binary", barrier=barrier)
 
-    def _bring(self) -> Iterable[Step]:
+    def _upload_steps(self) -> Iterable[Step]:
         if self.brought:
             host, file = self.failed.name, self.brought
             push = Push(path=self.failed.program, sha256=file.sha256, size_bytes=file.size_bytes)
@@ -131,7 +140,7 @@ class Rejoin:
     def _down(self) -> Phase:
         steps = tuple(self.services.down_steps(self.failed))
         title = "stop that master's etcd, and prove that nothing of its control plane is alive"
-        # The others run, and the next phase changes their membership: so the whole dwell belongs here.
+        # The other members are running, and the membership changes next. So this barrier must already see it stay down.
         return make_phase(PhaseName.DOWN, steps, title=title, barrier=self.services.still_down((self.failed,)))
 
     def _keep(self) -> Phase:
@@ -149,23 +158,23 @@ class Rejoin:
             rerunnable=True,
         )
         barrier = one(failed, is_set_aside(failed))
-        return make_phase(PhaseName.KEEP, (step,), requires=self._held, barrier=barrier)
+        return make_phase(PhaseName.KEEP, (step,), requires=self._held_probe, barrier=barrier)
 
     def _commit(self) -> Phase:
-        failed, asked = self.failed, self.others[0]
+        failed, peer = self.failed, self.others[0]
         rejoin = script_step(
             StepName.COMMIT_MEMBERS,
-            asked,
+            peer,
             f"remove the member {failed.etcd.member} from the others, and add it as a new one",
             {
                 "name": failed.etcd.member,
                 "peer_url": failed.etcd.peer_url,
                 "peer_urls": failed.etcd.peer_urls,
-                "member": asked.etcd.member_path,
+                "member": peer.etcd.member_path,
                 "learner": "yes" if self.learns else "",
-                **client_values(asked.etcd),
+                **client_values(peer.etcd),
             },
-            done_if=self._marked(asked, "members"),
+            done_if=self._marker_probe(peer, "members"),
             rerunnable=True,
         )
         join = script_step(
@@ -174,7 +183,7 @@ class Rejoin:
             "let it join and copy the others' data, with a temporary etcd outside the services",
             self._join_values(),
             timeout_s=timeouts.COPY_S,
-            done_if=self._marked(failed, "joined"),
+            done_if=self._marker_probe(failed, "joined"),
             rerunnable=True,
         )
         return Phase(
@@ -182,11 +191,11 @@ class Rejoin:
             title="remove the member, and let it rejoin the others",
             steps=(rejoin, join),
             order=Order.SEQUENCE,
-            requires=self._held,
+            requires=self._held_probe,
             destructive=True,
         )
 
-    def _program_values(self) -> dict[str, str]:
+    def _binary_values(self) -> dict[str, str]:
         failed = self.failed
         return {
             "program": failed.program,
@@ -202,7 +211,7 @@ class Rejoin:
         others = (f"{other.etcd.peer_url}={peer_address(other.host, other.view)}" for other in self.others)
         return {
             **peer_values(etcd),
-            **self._program_values(),
+            **self._binary_values(),
             "member": etcd.member_path,
             "wal": etcd.wal_dir,
             "staged_wal": failed.staged_wal,
@@ -214,10 +223,10 @@ class Rejoin:
         }
 
     @property
-    def _held(self) -> Probe:
+    def _held_probe(self) -> Probe:
         return one(self.failed, self.services.held(self.failed))
 
     @staticmethod
-    def _marked(master: Master, name: str) -> Probe:
-        """Asks whether the act that writes this marker has finished."""
-        return all_of((master,), lambda it: Exec(argv=("test", "-e", f"{it.folder}/{name}")))
+    def _marker_probe(master: Master, name: str) -> Probe:
+        """Return the probe that checks for a file which an action writes to the run's directory when it finishes."""
+        return all_of((master,), lambda host: Exec(argv=("test", "-e", f"{host.folder}/{name}")))

@@ -1,4 +1,4 @@
-"""The phase resolve: lines in the hosts file, where a master cannot resolve the name of a peer."""
+"""The resolve phase, which adds entries to the hosts file of any master that cannot resolve a peer's name."""
 
 from __future__ import annotations
 
@@ -14,9 +14,9 @@ from orchestrator.core.plans.master import Master
 from orchestrator.core.plans.steps import all_of, look, make_phase, script_step
 
 
-def resolve_phase(masters: Sequence[Master], views: Mapping[str, HostFacts]) -> Phase:
-    """The barrier asks every master to resolve every peer to the address of its host."""
-    names = peer_names({master.name: master.host for master in masters}, views)
+def resolve_phase(masters: Sequence[Master], facts_by_host: Mapping[str, HostFacts]) -> Phase:
+    """Return the resolve phase. Its barrier checks that every master resolves every peer to the right address."""
+    names = peer_names({master.name: master.host for master in masters}, facts_by_host)
     steps = tuple(
         script_step(
             StepName.RESOLVE_HOSTS,
@@ -30,10 +30,10 @@ def resolve_phase(masters: Sequence[Master], views: Mapping[str, HostFacts]) -> 
         if (missing := missing_names(master.view, names))
     )
 
-    def resolved(master: Master) -> Script:
+    def resolved_query(master: Master) -> Script:
         pairs = tuple(f"{name}={address}" for name, address in sorted(needed_names(master.view, names).items()))
         return look("resolve/is_resolved.sh", {"pairs": pairs}, "every name resolves to its address")
 
-    barrier = all_of(masters, resolved, wait_s=timeouts.RESOLVE_WAIT_S)
+    barrier = all_of(masters, resolved_query, wait_s=timeouts.RESOLVE_WAIT_S)
     note = "" if steps else "every master already resolves every peer"
     return make_phase(PhaseName.RESOLVE, steps, barrier=barrier, note=note)

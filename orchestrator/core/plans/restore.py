@@ -1,4 +1,4 @@
-"""The plan of a restore: a pure function from what was declared and observed to phases of steps."""
+"""The plan of a restore, built from the inventory and the hosts' facts."""
 
 from __future__ import annotations
 
@@ -54,20 +54,26 @@ def strategy_of(
     origin: OnHost | None = None,
     bump: Bump | None = None,
 ) -> Strategy:
-    """The strategy of that name, for a restore of these masters."""
+    """Create the named strategy for a restore of these masters."""
     if name == "manual":
         return Manual(snapshot, masters, run, tool, origin, bump)
     return Aided(snapshot, distro, origin)
 
 
 def origin_note(origin: OnHost) -> str:
-    """A note on what a snapshot on a master means for the laptop's link."""
+    """Return the note which explains that the snapshot is already on a master and need not be uploaded."""
     return f"the snapshot is on {origin.host}, which copies it locally; the laptop read it once to make this plan"
 
 
 @dataclass(frozen=True, slots=True)
 class Restore:
-    """Plans one restore. All inputs and results are values."""
+    """The planner for a restore.
+
+    Attributes:
+        run: The id of the run.
+        laptop: The name of the operator's machine, which is recorded in the claims.
+        relay: How the masters can forward the snapshot to each other, if that was examined.
+    """
 
     inventory: Inventory
     views: Mapping[str, HostFacts]
@@ -78,24 +84,27 @@ class Restore:
     relay: Relay | None = None
 
     def phases(self) -> tuple[Phase, ...]:
-        """All phases, in the order of ``core.runs.phases``. If staging needs the peers' names, resolve precedes it."""
+        """Return all phases in the order of ``core.runs.phases``.
+
+        The resolve phase comes before the stage phase if staging needs the peers' names.
+        """
         resolve = resolve_phase(self.masters, self.views)
-        ready = (resolve, self._stage()) if self.strategy.resolves_first else (self._stage(), resolve)
+        preparation = (resolve, self._stage()) if self.strategy.resolves_first else (self._stage(), resolve)
         phases = (
             claim_phase(self.masters, self.laptop),
             safeguard_phase(self.masters, self.distro),
-            *ready,
+            *preparation,
             *self.from_stop(),
         )
         expected = self.strategy.expected
-        if not expected.cluster_id:  # the vendor's agent may keep the old one
+        if not expected.cluster_id:  # the vendor's agent may keep the old cluster id, so no master may be late
             return phases
         return mark_by_quorum(
             phases, self.inventory, self.masters, bumps=expected.revision > self.strategy.snapshot.revision
         )
 
     def from_stop(self) -> tuple[Phase, ...]:
-        """The phases from stop on, which an undo has, too."""
+        """Return the phases from the stop phase on. The undo plans reuse them."""
         return (
             self._stop(),
             self._down(),
@@ -110,10 +119,12 @@ class Restore:
 
     @property
     def masters(self) -> tuple[Master, ...]:
+        """All masters that are restored."""
         return masters_of(self.inventory, self.views, self.run)
 
     @property
     def api_hosts(self) -> tuple[ApiHost, ...]:
+        """The hosts that run an API server but no etcd member."""
         return api_hosts_of(self.inventory, self.views)
 
     @property
@@ -123,6 +134,7 @@ class Restore:
 
     @property
     def services(self) -> Services:
+        """The planner for stopping and holding the hosts' services."""
         is_lost = quorum_is_lost(self.inventory, self.views)
         return Services(self.distro, self.run, self.inventory.policies.stop_timeout, is_lost)
 
@@ -133,11 +145,11 @@ class Restore:
             steps,
             title=self._title(PhaseName.STAGE),
             barrier=all_of(self.masters, self.strategy.staged),
-            note=self._way_there(),
+            note=self._transfer_note(),
         )
 
-    def _way_there(self) -> str:
-        """How the snapshot is transferred to the masters, in words."""
+    def _transfer_note(self) -> str:
+        """Describe how the snapshot is transferred to the masters."""
         origin = self.strategy.origin
         notes = [origin_note(origin)] if origin else []
         if self.relay:
@@ -175,19 +187,20 @@ class Restore:
         )
 
     def _volumes(self) -> Phase:
-        occasion = Occasion("restore", self.run, self.inventory.cluster, self.strategy.snapshot)
+        context = Occasion("restore", self.run, self.inventory.cluster, self.strategy.snapshot)
         held = all_of(self.machines, self.services.held)
-        return volumes_phase(self.inventory.policies.volumes, self.masters, occasion, held)
+        return volumes_phase(self.inventory.policies.volumes, self.masters, context, held)
 
     def _start(self) -> Phase:
         steps = [step for master in self.masters for step in self._start_steps(master)]
         barrier = Probe(
             looks=tuple(
-                Query(host=master.name, call=self._proof(master, master.etcd.gateway_url)) for master in self.masters
+                Query(host=master.name, call=self._proof_query(master, master.etcd.gateway_url))
+                for master in self.masters
             ),
             judge=Judge.AGREE,
             wait_s=timeouts.PROVEN_WAIT_S,
-            expect=self._expect,
+            expect=self._expected_values,
         )
         return make_phase(PhaseName.START, tuple(steps), order=start_order(self.masters), barrier=barrier)
 
@@ -196,43 +209,45 @@ class Restore:
             StepName.START_LIFT,
             master,
             "lift the hold",
-            requires=joined(all_of(self.masters, self.strategy.committed), all_of(self.machines, self._still_quiet)),
+            requires=joined(
+                all_of(self.masters, self.strategy.committed), all_of(self.machines, self._still_quiet_query)
+            ),
             rerunnable=True,
         )
         start = Step(
             id=f"{StepName.START_SERVICES}/{master.name}",
             host=master.name,
             title="start the member, and prove that it is restored",
-            act=self._start_act(master),
+            act=self._start_action(master),
             done_if=Probe(
-                looks=(Query(host=master.name, call=self._proof(master, client_url="")),),
+                looks=(Query(host=master.name, call=self._proof_query(master, client_url="")),),
                 judge=Judge.MEMBER,
                 wait_s=timeouts.PROVEN_WAIT_S,
-                expect=self._expect,
+                expect=self._expected_values,
             ),
             rerunnable=True,
         )
         yield from start_member(start, master, self.distro.admit(master.host, master.view, self.run))
         yield from self.strategy.proven(master)
 
-    def _still_quiet(self, machine: Master | ApiHost) -> Script:
-        """Whether nothing old is alive on it: an old API server would connect to the restored etcd."""
+    def _still_quiet_query(self, machine: Master | ApiHost) -> Script:
+        """Return the query that checks that no old API server is running, which would connect to the restored etcd."""
         return self.services.quiet(machine, lifts=ApiStart(self.distro, self.run).lifts(machine))
 
-    def _start_act(self, master: Master) -> Script:
+    def _start_action(self, master: Master) -> Script:
         etcd, start = master.etcd, self.distro.start(master.host, master.view)
         values = {"revision": str(self.strategy.expected.revision), "command": start.argv, **peer_values(etcd)}
         return Script(file="start/services.sh", values=values, timeout_s=start.timeout_s, leaves_daemon=True)
 
     @property
-    def _expect(self) -> dict[str, str]:
+    def _expected_values(self) -> dict[str, str]:
         return self.strategy.expected.as_texts()
 
-    def _proof(self, master: Master, client_url: str) -> Script:
+    def _proof_query(self, master: Master, client_url: str) -> Script:
         etcd = master.etcd
         values = peer_values(etcd) | client_values(etcd)
         is_pod = self.distro.admit(master.host, master.view, self.run) is not None
-        where = {
+        member_values = {
             "state": master.state,
             "run": self.run,
             "data": etcd.data,
@@ -241,11 +256,11 @@ class Restore:
             "starts": folder_of(master, self.run, StepName.START_ADMIT if is_pod else StepName.START_SERVICES),
             "client_url": client_url,
         }
-        return look("start/is_restored.sh", values | where | ({"wal": etcd.wal_dir} if etcd.wal_dir else {}))
+        return look("start/is_restored.sh", values | member_values | ({"wal": etcd.wal_dir} if etcd.wal_dir else {}))
 
     def _api(self) -> Phase:
         api = ApiStart(self.distro, self.run)
-        steps = [step for master in self.masters for step in (*self._before_api(master), *api.steps(master))]
+        steps = [step for master in self.masters for step in (*self._steps_before_api(master), *api.steps(master))]
         steps += [step for host in self.api_hosts for step in api.steps(host)]
         started = any(step.name == StepName.API_START for step in steps)
         note = "" if started else "the agent starts them with etcd; this phase only waits"
@@ -253,9 +268,9 @@ class Restore:
             note = "no API server found: start the API servers yourself, now that etcd is restored"
         return make_phase(PhaseName.API, tuple(steps), barrier=api.barrier(self.machines), note=note)
 
-    def _before_api(self, master: Master) -> Iterable[Step]:
-        # Once the API servers compact, no member can show its hash at the snapshot's revision any more. These markers
-        # stand behind the proof's barrier: a run that is resumed later does not ask for that proof again.
+    def _steps_before_api(self, master: Master) -> Iterable[Step]:
+        # Once the API servers compact etcd, no member can report its hash at the snapshot's revision. This marker is
+        # written only after the proof has passed, so that a resumed run does not try to repeat the proof.
         proven = "record that every member is proven to be restored"
         yield call_step(StepName.API_PROVEN, master, proven, Exec(argv=("true",)))
         if self.strategy.snapshot.alarms:
@@ -266,7 +281,7 @@ class Restore:
     def _release(self) -> Phase:
         names = peer_names({master.name: master.host for master in self.masters}, self.views)
         steps = [step for host in self.api_hosts for step in self.services.let_go(host)]
-        kept_blocks: list[str] = []
+        hosts_keeping_entries: list[str] = []
         for master in self.masters:
             missing = missing_names(master.view, names)
             if missing and removable(master.view, missing):
@@ -280,12 +295,11 @@ class Restore:
                     )
                 )
             elif missing:
-                kept_blocks.append(master.name)
+                hosts_keeping_entries.append(master.name)
             steps += self.services.let_go(master)
             steps.append(release_step(master))
         note = ""
-        if kept_blocks:
-            note = (
-                f"the lines in the hosts file stay on {', '.join(kept_blocks)}: without them, peers may be unreachable"
-            )
+        if hosts_keeping_entries:
+            hosts = ", ".join(hosts_keeping_entries)
+            note = f"the lines in the hosts file stay on {hosts}: without them, peers may be unreachable"
         return make_phase(PhaseName.RELEASE, tuple(steps), order=release_order(self.api_hosts), note=note)

@@ -1,4 +1,4 @@
-"""The phase safeguard: a snapshot of a member that still answers, before anything changes."""
+"""The safeguard phase, which takes a safety snapshot of the live cluster before anything changes."""
 
 from __future__ import annotations
 
@@ -13,12 +13,15 @@ from orchestrator.core.plans.steps import all_of, make_phase
 
 
 def safeguard_phase(masters: Sequence[Master], distro: Distro) -> Phase:
-    """Takes a snapshot of the member with a quorum and the highest revision, and copies it to another master."""
+    """Return the phase that snapshots the member with the highest revision and copies the file to a second master.
+
+    Only members with a quorum are considered. If no snapshot can be taken, the phase has a note instead of steps.
+    """
     live = [master for master in masters if master.view.member.has_quorum]
     if not live:
-        return make_phase(PhaseName.SAFEGUARD, (), note="no safety snapshot: no quorum answers")
+        return make_phase(PhaseName.SAFEGUARD, (), note="no safety snapshot: the cluster has no quorum")
     if any(master.view.member.live and master.view.member.live.wants_user for master in live):
-        return make_phase(PhaseName.SAFEGUARD, (), note="no safety snapshot: etcd gives one to its own users alone")
+        return make_phase(PhaseName.SAFEGUARD, (), note="no safety snapshot: etcd requires an authenticated user")
     best = max(live, key=lambda master: master.view.member.revision)
     others = [master for master in masters if master.name != best.name]
     take = Step(
@@ -38,9 +41,9 @@ def safeguard_phase(masters: Sequence[Master], distro: Distro) -> Phase:
         )
         for other in others[:1]
     )
-    barrier = all_of((best, *others[:1]), _has_copy)
+    barrier = all_of((best, *others[:1]), _has_copy_query)
     return make_phase(PhaseName.SAFEGUARD, (take, *copies), order=Order.SEQUENCE, barrier=barrier)
 
 
-def _has_copy(master: Master) -> Exec:
+def _has_copy_query(master: Master) -> Exec:
     return Exec(argv=("test", "-s", f"{master.folder}/safety.db"), question="the safety snapshot is there")

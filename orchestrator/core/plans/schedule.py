@@ -1,4 +1,4 @@
-"""The plan that creates, changes or deletes the timers of scheduled backups. Pure. It stops and starts nothing else."""
+"""The plan that creates, changes or deletes the systemd timers of scheduled backups. It touches no other service."""
 
 from __future__ import annotations
 
@@ -18,7 +18,11 @@ from orchestrator.core.plans.steps import claim_phase, look, one, release_step, 
 
 @dataclass(frozen=True, slots=True)
 class Scheduling:
-    """Plans a schedule. ``wanted`` has the text of every file by path, for each host that must change."""
+    """The planner for changing the backup schedule.
+
+    ``files_by_host`` maps each host that must change to the content of its files, by path. An empty mapping removes the
+    host's timers.
+    """
 
     inventory: Inventory
     views: Mapping[str, HostFacts]
@@ -27,6 +31,7 @@ class Scheduling:
     laptop: str
 
     def phases(self) -> tuple[Phase, ...]:
+        """Return the phases that claim the masters, write or delete the timers, and release the masters."""
         masters = masters_of(self.inventory, self.views, self.run)
         steps = tuple(self._step(master) for master in masters if master.name in self.wanted)
         release = tuple(release_step(master) for master in masters)
@@ -43,7 +48,7 @@ class Scheduling:
             name, title = StepName.COMMIT_SET_TIMER, f"write {names}, with services and scripts"
             files = tuple(part for path in paths for part in (path, texts.get(path, "")))
             sums = tuple(part for path in paths for part in (path, _sha256(texts.get(path, ""))))
-            done = look("commit/is_timer_set.sh", {"files": sums}, "the timers run, their files as planned")
+            done = look("commit/is_timer_set.sh", {"files": sums}, "the timers run, and their files are as planned")
         else:
             name, title, files = StepName.COMMIT_END_TIMER, f"stop {names}, and delete their files; backups stay", paths
             done = look("commit/is_timer_gone.sh", {"files": files}, "their files are deleted")
@@ -59,5 +64,5 @@ class Scheduling:
 
 
 def _sha256(text: str) -> str:
-    """Empty for a file that must not exist."""
+    """Return the sha256 of a file's content, or an empty string for a file that must not exist."""
     return hashlib.sha256(text.encode()).hexdigest() if text else ""

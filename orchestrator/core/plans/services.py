@@ -1,4 +1,7 @@
-"""The steps and looks that stop, hold and start the services of a host. Pure."""
+"""The steps and queries that stop, hold and start the services of a host.
+
+A hold is a systemd drop-in and a file that together keep a unit from starting, even after a reboot.
+"""
 
 from __future__ import annotations
 
@@ -17,22 +20,24 @@ from orchestrator.core.model.call import Exec, Script
 from orchestrator.core.model.header import Values
 from orchestrator.core.model.plan import Order, Probe, Step
 from orchestrator.core.model.step_name import PhaseName, StepName, part_of
-from orchestrator.core.plans.master import ApiHost, Machine, Master
+from orchestrator.core.plans.master import ApiHost, Master
 from orchestrator.core.plans.steps import all_of, call_step, joined, look, one, plain, script_step
 from orchestrator.core.runs.late import marker_of
 
 
 def units_of(distro: Distro, host: Host) -> tuple[str, ...]:
-    """All units that a run stops and holds on a host."""
+    """Return all systemd units that a run stops and holds on the host."""
     return tuple(unit for group in (*distro.stop_units(host), *distro.down_units(host)) for unit in group)
 
 
 @dataclass(frozen=True, slots=True)
 class Services:
-    """The services of a run's hosts. ``stop_timeout_s``: how long a process has until its second signal.
+    """The planner for stopping and holding the services on a run's hosts.
 
-    If ``quorum_is_lost``, the outage has begun before the run, and nothing serves: processes get no time to finish
-    requests, no member leads, and an API server that starts late cannot fill its cache with old data.
+    Attributes:
+        stop_timeout_s: How long a process gets to exit before it is signalled again.
+        quorum_is_lost: Whether the cluster was already down before the run. If so, the plan waits less: there are no
+            requests to finish, there is no leader, and an API server that starts late cannot cache old data.
     """
 
     distro: Distro
@@ -40,10 +45,10 @@ class Services:
     stop_timeout_s: int
     quorum_is_lost: bool = False
 
-    # --- phase stop: etcd's clients, while etcd still answers -------------------------------------------
+    # --- the stop phase: etcd's clients, while etcd still runs ------------------------------------------
 
     def stop_steps(self, machine: Master | ApiHost) -> Iterable[Step]:
-        """Keeps everything down, and ends API server, controller-manager and scheduler."""
+        """Yield the steps that set the hold and stop the API server, controller-manager and scheduler."""
         yield script_step(
             StepName.STOP_HOLD,
             machine,
@@ -52,16 +57,18 @@ class Services:
             rerunnable=True,
             undo="lift the hold",
         )
-        if act := self.distro.withdraw_api(machine.host, machine.view, self.run):
-            title = "move the manifests of API server and controllers away, so that kubelet ends them"
-            yield self._withdrawal(StepName.STOP_PODS, machine, title, act)
+        if action := self.distro.withdraw_api(machine.host, machine.view, self.run):
+            title = "move the manifests of API server and controllers away, so that kubelet stops them"
+            yield self._move_manifests_step(StepName.STOP_PODS, machine, title, action)
         yield from self._unit_steps(StepName.STOP_UNIT, machine, self.distro.stop_units(machine.host))
         seconds = 0 if self.quorum_is_lost else self.stop_timeout_s
-        how = f"SIGTERM again after {seconds} s, SIGKILL after {2 * seconds} s" if seconds else "at once, by SIGKILL"
-        yield self._processes(
+        signals = (
+            f"SIGTERM again after {seconds} s, SIGKILL after {2 * seconds} s" if seconds else "at once, by SIGKILL"
+        )
+        yield self._kill_step(
             StepName.STOP_PROCESSES,
             machine,
-            f"end API server and controllers: {how}",
+            f"stop API server and controllers: {signals}",
             {"port": str(machine.view.api.port) if machine.view.api.is_installed else ""},
             seconds,
             self.distro.ender(machine.host),
@@ -69,104 +76,119 @@ class Services:
         )
 
     def quiet(self, machine: Master | ApiHost, lifts: str = "") -> Script:
-        """Whether no process of API server, controller-manager and scheduler is alive on it, or ``lifts``, the folder
-        of the step that lets it start again, has begun."""
-        values = {"sockets": self._sockets(machine), "lifts": lifts}
+        """Return the query that checks that no API server, controller-manager or scheduler is running on the host.
+
+        The query also passes once the step whose marker directory is ``start_step_dir`` has started, because that step
+        allows these processes to run again.
+        """
+        values = {"sockets": self._socket_pattern(machine), "lifts": lifts}
         question = "no API server, controller-manager or scheduler is alive, and their ports are closed"
         return look("stop/is_quiet.sh", values, question)
 
-    def all_quiet(self, machines: Iterable[Machine]) -> Probe:
-        """Whether they have ended on all."""
+    def all_quiet(self, machines: Iterable[Master | ApiHost]) -> Probe:
+        """Return the probe that waits until the API servers and controllers have exited on all hosts."""
         return all_of(machines, self.quiet, wait_s=timeouts.STOPPED_WAIT_S)
 
-    # --- phase down: etcd, then what is held besides ----------------------------------------------------
+    # --- the down phase: etcd and the remaining units ---------------------------------------------------
 
     def down_steps(self, machine: Master | ApiHost, *, together: bool = False) -> Iterable[Step]:
-        """Ends etcd, and the units that are stopped with it or after it. ``together`` says that the other members are
-        stopped at the same time."""
-        units = self._unit_steps(StepName.DOWN_UNIT, machine, self.distro.down_units(machine.host))
+        """Yield the steps that stop etcd and the units that stop with it or after it.
+
+        ``together`` means that the other members are stopped at the same time.
+        """
+        unit_steps = self._unit_steps(StepName.DOWN_UNIT, machine, self.distro.down_units(machine.host))
         if not isinstance(machine, Master):
-            yield from units
+            yield from unit_steps
             return
         if together and not self.quorum_is_lost:
             yield leader_waits(machine)
-        withdrawal = self.distro.withdraw_etcd(machine.host, machine.view, self.run)
-        if withdrawal:
-            title = "move etcd's manifest away, so that kubelet ends it"
-            yield self._withdrawal(StepName.DOWN_PODS, machine, title, withdrawal)
-        if withdrawal and not self.quorum_is_lost:
-            yield self._end_etcd(machine)
-            yield from units
+        move_manifest = self.distro.withdraw_etcd(machine.host, machine.view, self.run)
+        if move_manifest:
+            title = "move etcd's manifest away, so that kubelet stops it"
+            yield self._move_manifests_step(StepName.DOWN_PODS, machine, title, move_manifest)
+        if move_manifest and not self.quorum_is_lost:
+            yield self._kill_etcd_step(machine)
+            yield from unit_steps
         else:  # once the units are down, the step itself signals an etcd that is still alive
-            yield from units
-            yield self._end_etcd(machine)
+            yield from unit_steps
+            yield self._kill_etcd_step(machine)
 
-    def _end_etcd(self, master: Master) -> Step:
-        """Ends an etcd that kubelet, the runtime or systemd should have ended."""
+    def _kill_etcd_step(self, master: Master) -> Step:
+        """Return the step that kills etcd if kubelet, the container runtime or systemd has not stopped it."""
         groups = self.distro.down_units(master.host)
         is_withdrawn = self.distro.withdraw_etcd(master.host, master.view, self.run) is not None
-        ender = groups[0][-1] if groups and not is_withdrawn else self.distro.ender(master.host)
+        stopping_unit = groups[0][-1] if groups and not is_withdrawn else self.distro.ender(master.host)
         grace_s = timeouts.IDLE_MEMBER_GRACE_S if self.quorum_is_lost else timeouts.MEMBER_GRACE_S
-        title = f"make sure that etcd ends: SIGTERM again after {grace_s} s, SIGKILL after {2 * grace_s} s"
+        title = f"make sure that etcd exits: SIGTERM again after {grace_s} s, SIGKILL after {2 * grace_s} s"
         values = {"member": master.etcd.member_path, **self._supervised_data(master)}
-        return self._processes(StepName.DOWN_PROCESSES, master, title, values, grace_s, ender)
+        return self._kill_step(StepName.DOWN_PROCESSES, master, title, values, grace_s, stopping_unit)
 
     def _supervised_data(self, machine: Master | ApiHost) -> dict[str, str]:
-        """The data volume, if a vendor's script in etcd's container works on it: that container must end, too."""
+        """Return the script value with the data directory if a vendor's script in etcd's container works on it.
+
+        That container must be stopped as well.
+        """
         return {"data": machine.etcd.data} if isinstance(machine, Master) and self.distro.aided else {}
 
     def is_down(self, machine: Master | ApiHost) -> Script:
-        """Whether nothing of the control plane is alive on it, and nothing uses the member's data or its addresses."""
+        """Return the query that checks that the control plane is down, and that nothing uses etcd's data or ports."""
         etcd = machine.etcd if isinstance(machine, Master) else None
         member = etcd.member_path if etcd else ""
-        values: Values = {"member": member, "sockets": self._sockets(machine, etcd), "units": self.present(machine)}
+        values: Values = {
+            "member": member,
+            "sockets": self._socket_pattern(machine, etcd),
+            "units": self.present(machine),
+        }
         question = "nothing of the control plane is alive, and nothing uses etcd's data"
         return look("down/is_down.sh", {**values, **self._supervised_data(machine)}, question)
 
-    def all_down(self, machines: Iterable[Machine]) -> Probe:
-        """Whether all are stopped."""
+    def all_down(self, machines: Iterable[Master | ApiHost]) -> Probe:
+        """Return the probe that waits until the control plane is down on all hosts."""
         return all_of(machines, self.is_down, wait_s=timeouts.STOPPED_WAIT_S)
 
-    def still_down(self, machines: Iterable[Machine], *others: Probe) -> Probe:
-        """Whether all are still stopped, some time after the barrier of phase down. ``others`` are asked with it."""
+    def still_down(self, machines: Iterable[Master | ApiHost], *others: Probe) -> Probe:
+        """Return the probe that checks that all hosts have stayed down for a while since the barrier of the down phase.
+
+        The queries of ``others`` are included in the probe.
+        """
         probe = joined(*others, all_of(machines, self.is_down))
         dwell = {} if self.quorum_is_lost else {"dwell_s": timeouts.STOPPED_DWELL_S, "since": PhaseName.DOWN}
         return probe.model_copy(update={"wait_s": timeouts.STOPPED_WAIT_S, **dwell})
 
-    # --- what both share --------------------------------------------------------------------------------
+    # --- shared by both phases --------------------------------------------------------------------------
 
-    def _withdrawal(self, name: StepName, machine: Master | ApiHost, title: str, act: Script) -> Step:
-        step = call_step(name, machine, title, act)
+    def _move_manifests_step(self, name: StepName, machine: Master | ApiHost, title: str, action: Script) -> Step:
+        step = call_step(name, machine, title, action)
         return step.model_copy(update={"undo": "move them back"})
 
     @staticmethod
-    def _processes(
+    def _kill_step(
         name: StepName,
         machine: Master | ApiHost,
         title: str,
         values: Values,
         seconds: int,
-        ender: str,
-        **more: Probe,
+        stopping_unit: str,
+        **probes: Probe,
     ) -> Step:
         return script_step(
             name,
             machine,
             title,
-            {**values, "seconds": str(seconds), "ender": ender},
+            {**values, "seconds": str(seconds), "ender": stopping_unit},
             timeout_s=2 * seconds + timeouts.MARK_S,
             rerunnable=True,
             undo="start them again",
-            **more,
+            **probes,
         )
 
     def _unit_steps(
         self, name: StepName, machine: Master | ApiHost, groups: Iterable[tuple[str, ...]]
     ) -> Iterable[Step]:
         present = self.present(machine)
-        # systemd waits 90 s for a process that hangs; the step that follows ends it sooner.
-        processes_follow = name is StepName.STOP_UNIT and not self.distro.ender(machine.host)
-        stop = ("systemctl", "stop", "--no-block") if processes_follow else ("systemctl", "stop")
+        # systemd would wait 90 s for a hanging process. Do not block if the next step kills that process sooner.
+        kill_follows = name is StepName.STOP_UNIT and not self.distro.ender(machine.host)
+        stop = ("systemctl", "stop", "--no-block") if kill_follows else ("systemctl", "stop")
         for group in groups:
             if units := tuple(unit for unit in group if unit in present):
                 yield Step(
@@ -180,63 +202,81 @@ class Services:
                 )
 
     def present(self, machine: Master | ApiHost) -> tuple[str, ...]:
-        """The units of this host that exist."""
-        seen = machine.view.machine.units
-        return tuple(unit for unit in units_of(self.distro, machine.host) if seen.get(unit, "not-found") != "not-found")
+        """Return the units to stop and hold that are installed on the host."""
+        states = machine.view.machine.units
+        return tuple(
+            unit for unit in units_of(self.distro, machine.host) if states.get(unit, "not-found") != "not-found"
+        )
 
-    def _sockets(self, machine: Master | ApiHost, etcd: EtcdConfig | None = None) -> str:
-        """The pattern of the sockets of API server and controllers, and of this etcd."""
-        host, view = machine.host, machine.view
-        own = frozenset(("127.0.0.1", peer_address(host, view)))
-        patterns = [socket_pattern(own, self.distro.controller_ports)]
-        if view.api.is_installed:
-            patterns.append(socket_pattern(frozenset(api_addresses(host, view)), (view.api.port,)))
+    def _socket_pattern(self, machine: Master | ApiHost, etcd: EtcdConfig | None = None) -> str:
+        """Return the pattern that matches the sockets of the API server, the controllers and, if given, etcd."""
+        host, facts = machine.host, machine.view
+        own_addresses = frozenset(("127.0.0.1", peer_address(host, facts)))
+        patterns = [socket_pattern(own_addresses, self.distro.controller_ports)]
+        if facts.api.is_installed:
+            patterns.append(socket_pattern(frozenset(api_addresses(host, facts)), (facts.api.port,)))
         if etcd:
-            patterns.append(socket_pattern(own | {etcd.address}, (port_of(etcd.peer_url), port_of(etcd.client_url))))
+            patterns.append(
+                socket_pattern(own_addresses | {etcd.address}, (port_of(etcd.peer_url), port_of(etcd.client_url)))
+            )
         return "|".join(filter(None, patterns))
 
-    def held(self, master: Master | ApiHost) -> Script:
+    def held(self, machine: Master | ApiHost) -> Script:
+        """Return the query that checks that the hold is in place for every unit."""
         values: Values = {
-            "state": master.state,
+            "state": machine.state,
             "run": self.run,
-            "folder": master.host.paths.units,
-            "units": self.present(master),
+            "folder": machine.host.paths.units,
+            "units": self.present(machine),
         }
         return look("stop/is_held.sh", values, "every unit is held down")
 
     def let_go(self, machine: Master | ApiHost) -> Iterable[Step]:
+        """Yield the step that removes the hold's systemd drop-ins."""
         values: Values = {"folder": machine.host.paths.units, "units": self.present(machine)}
         yield script_step(StepName.RELEASE_HOLD, machine, "remove the drop-ins", values, rerunnable=True)
 
 
-def quorum_is_lost(inventory: Inventory, views: Mapping[str, HostFacts]) -> bool:
-    """Whether too few members run for a quorum. One that runs but refuses our certificate may be part of one."""
-    members = [views[host.name].member for host in inventory.masters]
+def quorum_is_lost(inventory: Inventory, facts_by_host: Mapping[str, HostFacts]) -> bool:
+    """Return whether too few members are running for a quorum.
+
+    A member that rejects our client certificate counts as running, because it may be part of a quorum.
+    """
+    members = [facts_by_host[host.name].member for host in inventory.masters]
     running = sum(bool(member.live or member.refusal) for member in members)
     return not any(member.has_quorum for member in members) and 2 * running <= len(members) + len(inventory.left_out)
 
 
 def start_order(masters: Iterable[Master]) -> Order:
-    """In which order members start. Those that check one another wait for each that starts at the same time, 7 s or
-    more (etcd 3.5, server/etcdserver/corrupt.go, InitialCheck): they start one after the other."""
+    """Return the order in which the members start.
+
+    Members with etcd's initial corruption check start one after another. Otherwise each would wait 7 s or more for
+    every peer that starts at the same time (etcd 3.5, server/etcdserver/corrupt.go, InitialCheck).
+    """
     return Order.STAGGERED if any(master.etcd.checks_peers for master in masters) else Order.PARALLEL
 
 
-def start_member(start: Step, master: Master, admitted: Script | None) -> Iterable[Step]:
-    """The steps that start a member when it is its turn. If kubelet runs it as a pod, only the manifest waits for the
-    turn: kubelet needs a second or two until it looks for manifests."""
-    if admitted is None:
+def start_member(start: Step, master: Master, return_manifest: Script | None) -> Iterable[Step]:
+    """Yield the steps that start one member, and mark the one that waits for its turn in a staggered start.
+
+    ``return_manifest`` moves etcd's manifest back, and is None unless etcd is a static pod. For a static pod, kubelet
+    starts at once and only the manifest waits, because kubelet needs a second or two before it reads manifests.
+    """
+    if return_manifest is None:
         yield start.model_copy(update={"in_turn": True})
         return
     yield start.model_copy(update={"title": "start kubelet, while etcd's manifest is away", "done_if": None})
     name = StepName.API_ADMIT if start.name == StepName.API_SERVICES else StepName.START_ADMIT
     title = f"move etcd's manifest back: {start.title}"
-    admit = call_step(name, master, title, admitted)
-    yield admit.model_copy(update={"done_if": start.done_if, "in_turn": True})
+    step = call_step(name, master, title, return_manifest)
+    yield step.model_copy(update={"done_if": start.done_if, "in_turn": True})
 
 
 def leader_waits(master: Master) -> Step:
-    """A step in which a leader waits until the others have stopped. Stopped with them, it would await a successor."""
+    """Return the step in which the leader waits until the other members have stopped.
+
+    A leader that is stopped together with the others would wait in vain to hand over its leadership.
+    """
     etcd = master.etcd
     steps_down_s = 2 * etcd.election_ms // 1000
     values = {
@@ -251,6 +291,9 @@ def leader_waits(master: Master) -> Step:
 
 
 def release_order(api_hosts: Sequence[ApiHost]) -> Order:
-    """The order of the release. Hosts without a member have no claim: they come first, one step after the other, so
-    that the masters' claims keep the run open until they are done."""
+    """Return the order of the steps in the release phase.
+
+    API hosts have no claim. If there are any, the steps run in sequence with those hosts first, so that the masters'
+    claims keep the run open until the API hosts are done.
+    """
     return Order.SEQUENCE if api_hosts else Order.PARALLEL

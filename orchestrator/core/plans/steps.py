@@ -1,4 +1,4 @@
-"""Constructors for the parts of phases: steps, looks and probes."""
+"""Constructors for phases, steps, queries and probes, shared by all planners."""
 
 from __future__ import annotations
 
@@ -20,7 +20,10 @@ Target = TypeVar("Target", bound=Named)
 
 
 def claim_phase(masters: Iterable[Claimant], laptop: str) -> Phase:
-    """The claim phase. It claims in the same order on every laptop: of two that race, one stops at the first host."""
+    """Return the phase that claims the masters, which locks out other runs.
+
+    Every laptop claims in the same order, so if two laptops race, one of them fails at the first host.
+    """
     ordered = sorted(masters, key=lambda master: master.name)
 
     steps = tuple(
@@ -38,32 +41,32 @@ def claim_phase(masters: Iterable[Claimant], laptop: str) -> Phase:
 
 
 def is_ours(master: Claimant) -> Script:
-    """Asks whether the run holds this master."""
+    """Return the query that checks that the run has the claim on this master."""
     values = {"state": master.state, "run": master.run}
     return look("claim/is_ours.sh", values, "this run holds the host")
 
 
 def release_step(master: Named) -> Step:
-    """The step that releases a host for the next run."""
+    """Return the step that releases a host for the next run."""
     return script_step(StepName.RELEASE_CLAIM, master, "release the host", rerunnable=True)
 
 
 def is_set_aside(master: Master) -> Script:
-    """Asks whether the run has kept this master's old data."""
+    """Return the query that checks that the run has set this master's old data aside."""
     values = {"state": master.state, "run": master.run, "kept": master.kept}
-    return look("keep/is_set_aside.sh", values, "the old data is kept whole, or there was none")
+    return look("keep/is_set_aside.sh", values, "the old data is kept in full, or there was none")
 
 
 def push_step(name: str, master: Master, snapshot: SnapshotFacts, title: str, origin: OnHost | None = None) -> Step:
-    """The step that copies the snapshot into the run's folder, from the master that has it, if there is one."""
-    act: Script | Push
+    """Return the step that copies the snapshot into the run's directory, from ``origin`` or else from the laptop."""
+    action: Script | Push
     if origin and origin.host == master.name:
         title += ", which is on this host"
         name = StepName.STAGE_COPY if name is StepName.STAGE_PUSH else name
         values = {"source": origin.path, "path": master.snapshot, "sha256": snapshot.sha256}
-        act = Script(file=script_of(name), values=values, timeout_s=timeouts.COPY_S)
+        action = Script(file=script_of(name), values=values, timeout_s=timeouts.COPY_S)
     else:
-        act = Push(
+        action = Push(
             source_host=origin.host if origin else "",
             source_path=origin.path if origin else "",
             path=master.snapshot,
@@ -74,7 +77,7 @@ def push_step(name: str, master: Master, snapshot: SnapshotFacts, title: str, or
         id=f"{name}/{master.name}",
         host=master.name,
         title=title,
-        act=act,
+        act=action,
         rerunnable=True,
         undo="remove the copy",
     )
@@ -90,6 +93,7 @@ def make_phase(
     title: str = "",
     note: str = "",
 ) -> Phase:
+    """Return a phase of a restore. Its default title and whether it is destructive come from ``PHASES``."""
     rule = PHASES[name]
     return Phase(
         name=name,
@@ -104,48 +108,55 @@ def make_phase(
 
 
 def look(file: str, values: Values, question: str = "", timeout_s: float = timeouts.LOOK_S) -> Script:
-    """A look. ``question`` says what must be true, for a reader of the plan."""
+    """Return the call of a read-only script. ``question`` states the checked condition for readers of the plan."""
     return Script(file=file, values=dict(values), question=question, timeout_s=timeout_s)
 
 
 def script_of(step: str) -> str:
-    """The script of a step: `stop.hold` runs `stop/hold.sh`, and `release.remove.3` runs `release/remove.sh`."""
+    """Return the script that a step runs, for example `release/remove.sh` for `release.remove.3`."""
     phase, verb, *_ = step.split(".")
     return f"{phase}/{verb}.sh"
 
 
 def folder_of(master: Master | ApiHost, run: str, step: str) -> str:
-    """The folder of a step on its host: one folder in it for each attempt."""
+    """Return the step's marker directory on its host. It contains one subdirectory per attempt."""
     return f"{master.state}/{run}/steps/{step}"
 
 
 def one(master: Named, call: Call, *, wait_s: float = 0.0) -> Probe:
+    """Return a probe with a single query on one host."""
     return Probe(looks=(Query(host=master.name, call=call),), wait_s=wait_s)
 
 
 def all_of(
     masters: Iterable[Target], call: Callable[[Target], Exec | Script], *, wait_s: float = 0.0, dwell_s: float = 0.0
 ) -> Probe:
-    looks = tuple(Query(host=master.name, call=call(master)) for master in masters)
-    return Probe(looks=looks, wait_s=wait_s, dwell_s=dwell_s)
+    """Return a probe with one query per host. ``call`` builds the query for a host."""
+    queries = tuple(Query(host=master.name, call=call(master)) for master in masters)
+    return Probe(looks=queries, wait_s=wait_s, dwell_s=dwell_s)
 
 
 def joined(*probes: Probe) -> Probe:
-    """One probe with the looks of all, which are looked at once."""
-    return Probe(looks=tuple(asked for probe in probes for asked in probe.looks))
+    """Return one probe with the queries of all given probes. It runs them once, without waiting."""
+    return Probe(looks=tuple(query for probe in probes for query in probe.looks))
 
 
 def equal(masters: Iterable[Master], expect: dict[str, str], *, serving: bool = False) -> Probe:
-    """Ask whether the members have equal data and a quorum. A hash blocks the writes of ``serving`` members."""
-    looks = tuple(Query(host=master.name, call=_agree(master, "none" if serving else "")) for master in masters)
-    return Probe(looks=looks, judge=Judge.EQUAL, wait_s=timeouts.PROVEN_WAIT_S, expect=expect, in_turn=serving)
+    """Return the probe that checks that the members have equal data and a quorum.
+
+    Hashing blocks a member's writes, so members that are ``serving`` are hashed one at a time.
+    """
+    queries = tuple(
+        Query(host=master.name, call=_equal_data_query(master, "none" if serving else "")) for master in masters
+    )
+    return Probe(looks=queries, judge=Judge.EQUAL, wait_s=timeouts.PROVEN_WAIT_S, expect=expect, in_turn=serving)
 
 
-def _agree(master: Master, hash_at: str) -> Script:
+def _equal_data_query(master: Master, hash_at: str) -> Script:
     etcd = master.etcd
-    where = {"state": master.state, "run": master.run, "data": etcd.data, "member": etcd.member_path}
-    where |= {"hash_at": hash_at} if hash_at else {}
-    return look("start/is_equal.sh", where | peer_values(etcd) | client_values(etcd))
+    values = {"state": master.state, "run": master.run, "data": etcd.data, "member": etcd.member_path}
+    values |= {"hash_at": hash_at} if hash_at else {}
+    return look("start/is_equal.sh", values | peer_values(etcd) | client_values(etcd))
 
 
 def script_step(
@@ -160,6 +171,7 @@ def script_step(
     rerunnable: bool = False,
     undo: str = "",
 ) -> Step:
+    """Return a step that runs the script which belongs to the step's name."""
     return Step(
         id=f"{name}/{master.name}",
         host=master.name,
@@ -172,12 +184,13 @@ def script_step(
     )
 
 
-def call_step(name: str, master: Master | ApiHost, title: str, act: Exec | Script) -> Step:
-    """A step that may be done twice and has no look of its own: a later look shows its effect."""
-    if isinstance(act, Script):
-        act = act.model_copy(update={"file": script_of(name)})
-    return Step(id=f"{name}/{master.name}", host=master.name, title=title, act=act, rerunnable=True)
+def call_step(name: str, master: Master | ApiHost, title: str, action: Exec | Script) -> Step:
+    """Return a rerunnable step without a probe of its own. A later probe checks its effect."""
+    if isinstance(action, Script):
+        action = action.model_copy(update={"file": script_of(name)})
+    return Step(id=f"{name}/{master.name}", host=master.name, title=title, act=action, rerunnable=True)
 
 
 def plain(unit: str) -> str:
+    """Return the unit's name without the suffix `.service`."""
     return unit.removesuffix(".service")

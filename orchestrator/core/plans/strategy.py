@@ -15,7 +15,7 @@ from orchestrator.etcd.snapshot import SnapshotFacts
 
 
 class Strategy(Protocol):
-    """The steps and looks that differ between strategies, for one master each."""
+    """The steps and queries that differ between restore strategies. Each method plans for one master."""
 
     @property
     def snapshot(self) -> SnapshotFacts:
@@ -24,48 +24,48 @@ class Strategy(Protocol):
 
     @property
     def resolves_first(self) -> bool:
-        """Whether staging needs the peers' names."""
+        """Whether staging needs the peers' names to resolve."""
         ...
 
     @property
     def titles(self) -> Mapping[PhaseName, str]:
-        """Titles of the phases that differ from the usual."""
+        """The phase titles that differ from the defaults."""
         ...
 
     @property
     def origin(self) -> OnHost | None:
-        """The master's file that is the snapshot, if it is on a master already."""
+        """The location of the snapshot, if it is already on a master."""
         ...
 
     @property
     def expected(self) -> Restored:
-        """What every restored member must show."""
+        """The state that every restored member must report."""
         ...
 
     def stage(self, master: Master) -> Iterable[Step]:
-        """The steps that prepare the restore while the old etcd still serves."""
+        """Return the steps that prepare the restore while the old etcd still serves."""
         ...
 
     def staged(self, master: Master) -> Script:
-        """The look that asks whether all of it is prepared."""
+        """Return the query that checks that the preparation is complete."""
         ...
 
     def keep(self, master: Master) -> Step:
-        """The step that sets the old data aside."""
+        """Return the step that sets the old data aside."""
         ...
 
     def commit(self, master: Master) -> Iterable[Step]:
-        """The steps that make etcd's next start use the snapshot's data."""
+        """Return the steps that make etcd use the snapshot's data at its next start."""
         ...
 
     def in_place(self, master: Master) -> Script:
-        """The look that asks whether the next start uses the snapshot's data."""
+        """Return the query that checks that etcd will use the snapshot's data at its next start."""
         ...
 
     def committed(self, master: Master) -> Script:
-        """The same look, for a host that this run may have started since."""
+        """Return a query like ``in_place_query`` that also passes if this run has since let the host start."""
         ...
 
     def proven(self, master: Master) -> Iterable[Step]:
-        """The steps after the member is proven restored."""
+        """Return the steps to run once the member is proven to be restored."""
         ...

@@ -1,7 +1,8 @@
-"""The summary of a plan: the facts it depends on, what is lost, bytes and seconds. Pure."""
+"""The summary of a plan: the facts that it depends on, the data that is lost, and the estimated size and duration."""
 
 from __future__ import annotations
 
+import math
 from collections.abc import Mapping, Sequence, Sized
 
 from orchestrator.core.backups.locations import OnHost
@@ -17,19 +18,19 @@ from orchestrator.core.transfer.chains import LAPTOP
 from orchestrator.core.transfer.relay import Relay, copies_sent
 from orchestrator.etcd.snapshot import SnapshotFacts
 
-# Measured with three masters on shared disks; chosen rather too slow than too fast.
+# Measured with three masters on shared disks, and rounded towards the slow side.
 COPY_BYTES_PER_S = 100 << 20
 UPLINK_BYTES_PER_S = 50_000_000 // 8
 REBOOT_S = 120
 
 
-def facts_of(inventory: Inventory, views: Mapping[str, HostFacts]) -> tuple[MasterFacts, ...]:
-    """The binding facts: if one of them changes, a saved plan is stale."""
-    found = []
+def facts_of(inventory: Inventory, facts_by_host: Mapping[str, HostFacts]) -> tuple[MasterFacts, ...]:
+    """Return the facts of the masters that the plan depends on. If one of them changes, a saved plan is stale."""
+    masters = []
     for host in inventory.masters:
-        view = views[host.name]
-        if etcd := view.member.config:
-            found.append(
+        facts = facts_by_host[host.name]
+        if etcd := facts.member.config:
+            masters.append(
                 MasterFacts(
                     host=host.name,
                     member=etcd.member,
@@ -38,36 +39,44 @@ def facts_of(inventory: Inventory, views: Mapping[str, HostFacts]) -> tuple[Mast
                     token=etcd.token,
                     data=etcd.data,
                     member_path=etcd.member_path,
-                    manifest_sha256=view.member.manifest_sha256,
-                    units_sha256=view.machine.units_sha256,
-                    etcd_version=view.member.version,
-                    cluster_id=view.member.cluster_id,
-                    members=_peer_urls(view),
+                    manifest_sha256=facts.member.manifest_sha256,
+                    units_sha256=facts.machine.units_sha256,
+                    etcd_version=facts.member.version,
+                    cluster_id=facts.member.cluster_id,
+                    members=_peer_urls(facts),
                 )
             )
-    return tuple(found)
+    return tuple(masters)
 
 
-def _peer_urls(view: HostFacts) -> tuple[str, ...]:
-    """The peer URLs in the running cluster, sorted; empty if the member does not answer."""
-    members = view.member.live.members.values() if view.member.live else ()
+def _peer_urls(facts: HostFacts) -> tuple[str, ...]:
+    """Return the sorted peer URLs of the running cluster, or nothing if the member does not respond."""
+    members = facts.member.live.members.values() if facts.member.live else ()
     return tuple(sorted(url for urls in members for url in urls))
 
 
-def restored_members(inventory: Inventory, views: Mapping[str, HostFacts], strategy: StrategyName) -> dict[str, str]:
-    """The peer URLs of the members that the restored cluster lists, by name. The manual strategy lists the masters that
-    it restores; the vendor's agent lists every member of the manifests, also lost ones."""
-    known = [etcd for host in inventory.masters if (etcd := views[host.name].member.config)]
-    listed = {name: url for etcd in known for name, url in etcd.membership.items()} if strategy == "aided" else {}
-    return listed | {etcd.member: etcd.peer_urls for etcd in known}
+def restored_members(
+    inventory: Inventory, facts_by_host: Mapping[str, HostFacts], strategy: StrategyName
+) -> dict[str, str]:
+    """Return the peer URLs of the restored cluster's members, by member name.
+
+    The manual strategy lists only the masters that it restores. The vendor's agent lists every member in the manifests,
+    including lost ones.
+    """
+    configs = [etcd for host in inventory.masters if (etcd := facts_by_host[host.name].member.config)]
+    listed = {name: url for etcd in configs for name, url in etcd.membership.items()} if strategy == "aided" else {}
+    return listed | {etcd.member: etcd.peer_urls for etcd in configs}
 
 
 def never_start(inventory: Inventory, strategy: StrategyName, members: Sized = ()) -> tuple[str, ...]:
-    """What masters that are left out mean: they must never start on their old disks. ``members`` are those that the
-    restored cluster lists."""
-    gone, left = [host.name for host in inventory.left_out], len(inventory.masters)
+    """Return the warnings that left-out masters must never boot from their old disks.
+
+    ``members`` are the members of the restored cluster. Do not reword these warnings: ``leave_out`` finds them by their
+    text in plans that earlier releases have stored.
+    """
+    gone, remaining = [host.name for host in inventory.left_out], len(inventory.masters)
     if gone and strategy == "manual":
-        return (_size_words(left, len(members)), _apart_words(gone, left))
+        return (_redundancy_warning(remaining, len(members)), _old_members_warning(gone, remaining))
     return tuple(
         f"{name} is left out: never start it on its old disk. The restored cluster may have the old one's "
         "id, and an old member that joins it would corrupt the others"
@@ -75,29 +84,37 @@ def never_start(inventory: Inventory, strategy: StrategyName, members: Sized = (
     )
 
 
-def _size_words(left: int, listed_members: int) -> str:
-    """How large the restored cluster is, and what that means until lost masters join again."""
-    spare = left - listed_members // 2 - 1
-    means = f"it survives the loss of {pluralize(spare, 'member')}" if spare > 0 else "if one more fails, etcd stops"
-    of = f" of {listed_members}" if listed_members > left else ""
-    return f"redundancy: until others join, the restored cluster has {pluralize(left, 'member')}{of}; {means}"
+def _redundancy_warning(remaining: int, listed_members: int) -> str:
+    """Describe how many members the restored cluster has, and how many of them may fail until others join."""
+    spare = remaining - listed_members // 2 - 1
+    consequence = (
+        f"it survives the loss of {pluralize(spare, 'member')}" if spare > 0 else "if one more fails, etcd stops"
+    )
+    of_total = f" of {listed_members}" if listed_members > remaining else ""
+    size = pluralize(remaining, "member")
+    return f"redundancy: until others join, the restored cluster has {size}{of_total}; {consequence}"
 
 
-def _apart_words(gone: Sequence[str], left: int) -> str:
-    """The restored members refuse an old one: its cluster id differs. A majority of old ones needs nobody else."""
-    names, they = join_names(gone), "it on its old disk" if len(gone) == 1 else "them on their old disks"
-    text = f"{names} {'is' if len(gone) == 1 else 'are'} left out: never start {they}"
-    if len(gone) > left:
+def _old_members_warning(gone: Sequence[str], remaining: int) -> str:
+    """Describe what would happen if the left-out masters started again.
+
+    The restored members would reject them, because their cluster id differs. But a majority of the old members could
+    form a quorum by themselves.
+    """
+    names, on_old_disks = join_names(gone), "it on its old disk" if len(gone) == 1 else "them on their old disks"
+    text = f"{names} {'is' if len(gone) == 1 else 'are'} left out: never start {on_old_disks}"
+    if len(gone) > remaining:
         return f"{text}. Together they are a quorum of the old cluster, and would serve its old data beside this one"
     return f"{text}. The restored cluster refuses old members, but their API servers would show old data"
 
 
-def lost(snapshot: SnapshotFacts, views: Mapping[str, HostFacts]) -> tuple[str, ...]:
-    """What the cluster loses: everything since the snapshot was taken."""
-    newest = max((view.member.revision for view in views.values()), default=0)
+def lost(snapshot: SnapshotFacts, facts_by_host: Mapping[str, HostFacts]) -> tuple[str, ...]:
+    """Describe what the cluster loses: everything that was written after the snapshot was taken."""
+    newest = max((facts.member.revision for facts in facts_by_host.values()), default=0)
     if not newest:
-        why = "no member tells its revision" if any(it.member.live for it in views.values()) else "no member answers"
-        return (f"everything written after revision {snapshot.revision}; {why}, so the amount is unknown",)
+        is_live = any(facts.member.live for facts in facts_by_host.values())
+        reason = "no member reports its revision" if is_live else "no member responds"
+        return (f"everything written after revision {snapshot.revision}; {reason}, so the amount is unknown",)
     newer = max(0, newest - snapshot.revision)
     if newer >= AUTO_REVISIONS // 2:  # no cluster writes so much between a backup and its restore
         text = f"everything written after revision {snapshot.revision}; the live cluster is at {newest}"
@@ -107,7 +124,7 @@ def lost(snapshot: SnapshotFacts, views: Mapping[str, HostFacts]) -> tuple[str, 
     )
 
 
-_AFTERWARDS = {
+_RESTART_ADVICE = {
     "/calico": "restart calico-node and calico-kube-controllers",
     "cilium": "restart the cilium agents and cilium-operator",
     "/coreos.com": "restart flannel on every node",
@@ -115,43 +132,47 @@ _AFTERWARDS = {
 
 
 def tenants_lost(tenants: Mapping[str, int]) -> tuple[str, ...]:
-    """What others lose that keep their data in the same etcd, and what makes them read it again."""
+    """Describe what other applications that store data in this etcd lose, and what to restart afterwards.
+
+    ``tenants`` has the number of keys under each top-level prefix.
+    """
     return tuple(
-        f"what others keep in this etcd since then: {printable(folder)} ({pluralize(keys, 'key')}); after the restore, "
-        + _AFTERWARDS.get(folder, "restart what uses it")
-        for folder, keys in tenants.items()
+        f"what others wrote to this etcd since: {printable(prefix)} ({pluralize(keys, 'key')}); after the restore, "
+        + _RESTART_ADVICE.get(prefix, "restart what uses it")
+        for prefix, keys in tenants.items()
     )
 
 
 def estimate(
     inventory: Inventory,
     snapshot: SnapshotFacts,
-    views: Mapping[str, HostFacts],
+    facts_by_host: Mapping[str, HostFacts],
     strategy: StrategyName = "aided",
     *,
     origin: OnHost | None = None,
     relay: Relay | None = None,
 ) -> Estimate:
-    """Bytes and seconds, rather too many than too few: how well the file compresses on the way is unknown. ``origin``
-    has the snapshot already.
+    """Estimate the transfer size and the duration of a restore.
 
-    The manual strategy copies nothing while the masters are down.
+    The estimate errs on the high side, because it is unknown how well the snapshot compresses in transit. ``origin`` is
+    set if the snapshot is already on a master. Only the aided strategy copies data during the outage.
     """
-    masters = [views[host.name] for host in inventory.masters]
+    masters = [facts_by_host[host.name] for host in inventory.masters]
     names = [host.name for host in inventory.masters]
-    upload = snapshot.size_bytes * copies_sent(relay, names, origin.host if origin else LAPTOP)
-    kept = sum(view.volume.data_bytes for view in masters)
-    largest = max((view.volume.data_bytes for view in masters), default=0)
-    restoring = (largest + 3 * snapshot.size_bytes + WAL_BYTES) // COPY_BYTES_PER_S
-    outage = RESTART_S + (restoring if strategy == "aided" else 0)
+    upload_bytes = snapshot.size_bytes * copies_sent(relay, names, origin.host if origin else LAPTOP)
+    kept_bytes = sum(facts.volume.data_bytes for facts in masters)
+    largest_bytes = max((facts.volume.data_bytes for facts in masters), default=0)
+    restore_s = (largest_bytes + 3 * snapshot.size_bytes + WAL_BYTES) // COPY_BYTES_PER_S
+    outage_s = RESTART_S + (restore_s if strategy == "aided" else 0)
     policy = inventory.policies.workers
-    workers = 0
+    workers_s = 0
     if policy.restart is not Restart.NONE and inventory.workers:
-        each = REBOOT_S if policy.restart is Restart.REBOOT else RESTART_S
-        workers = -(-len(inventory.workers) // policy.batch_size(len(inventory.workers))) * each
+        batch_s = REBOOT_S if policy.restart is Restart.REBOOT else RESTART_S
+        batches = math.ceil(len(inventory.workers) / policy.batch_size(len(inventory.workers)))
+        workers_s = batches * batch_s
     return Estimate(
-        upload_bytes=upload,
-        kept_bytes=kept,
-        outage_s=outage,
-        total_s=upload // UPLINK_BYTES_PER_S + RESTART_S + restoring + workers + RESTART_S,
+        upload_bytes=upload_bytes,
+        kept_bytes=kept_bytes,
+        outage_s=outage_s,
+        total_s=upload_bytes // UPLINK_BYTES_PER_S + RESTART_S + restore_s + workers_s + RESTART_S,
     )

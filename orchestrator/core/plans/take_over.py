@@ -1,8 +1,9 @@
-"""Turns a restore into one that takes over from a run that cannot finish.
+"""Adaptation of a restore plan so that it takes over from an earlier run that cannot finish.
 
-A restore already copes with stopped services, a hold, withdrawn manifests and missing data. So only three things are
-added: the claims change hands, which fences the earlier run for good; a restore that it has scheduled is disarmed; and
-its lines in the hosts files are removed. Its kept data stays until `finish`.
+A restore already copes with stopped services, a hold, moved manifests and missing data. So only three things are added.
+The new run takes over the claims, which blocks the earlier run permanently. It cancels any restore that the earlier run
+has scheduled. And it removes the earlier run's entries from the hosts files. The old data that the earlier run set
+aside stays until `finish`.
 """
 
 from __future__ import annotations
@@ -18,9 +19,9 @@ from orchestrator.core.runs.markers import parse_run
 
 
 def taking_over(phases: Sequence[Phase], masters: Sequence[Master], run: str, plan: Plan | None) -> tuple[Phase, ...]:
-    """Return the phases of a restore that takes over from ``run``. ``plan`` is that run's, if it can be read."""
+    """Return the restore's phases, adapted to take over from ``run``. ``plan`` is that run's plan, if readable."""
     first_steps = {
-        PhaseName.COMMIT: tuple(_disarm(masters, run)),
+        PhaseName.COMMIT: tuple(_cancel_scheduled_restores(masters, run)),
         PhaseName.RELEASE: tuple(_remove_hosts_lines(masters, plan)) if plan else (),
     }
     changed = []
@@ -39,7 +40,7 @@ def _claim_from(step: Step, run: str) -> Step:
     return step.model_copy(update={"act": step.act.model_copy(update={"values": {**step.act.values, "undone": run}})})
 
 
-def _disarm(masters: Sequence[Master], run: str) -> Iterator[Step]:
+def _cancel_scheduled_restores(masters: Sequence[Master], run: str) -> Iterator[Step]:
     for master in masters:
         if "restore.db" in master.view.volume.data_entries:
             title = f"rename the restore.db of run {run}"
@@ -48,7 +49,10 @@ def _disarm(masters: Sequence[Master], run: str) -> Iterator[Step]:
 
 
 def _remove_hosts_lines(masters: Sequence[Master], plan: Plan) -> Iterator[Step]:
-    """Yield the steps that the earlier run would have ended with. Its plan comes from a host, so only ids are taken."""
+    """Yield the steps that remove the earlier run's entries from the hosts files.
+
+    The earlier plan was read from a host and is untrusted, so only host names and run ids are taken from it.
+    """
     by_name = {master.name: master for master in masters}
     for step in (step for phase in plan.phases for step in phase.steps):
         if step_name(step.name) is StepName.RELEASE_HOSTS and step.host in by_name and isinstance(step.act, Script):

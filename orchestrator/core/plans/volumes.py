@@ -1,7 +1,7 @@
-"""The phase `volumes`: persistent volumes are restored between the commit and the start. Pure.
+"""The volumes phase, in which persistent volumes are restored after the commit phase and before the start phase.
 
-A hook (the operator's own program) restores them, or the operator does while the run waits. An abort or a rollback
-undoes it in the same way: by a hook, or by the operator.
+Either a hook (a command from the operator's inventory) restores them, or the operator does so while the run waits. An
+abort or a rollback reverts them in the same way.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ MASTERS, FACTS = "ORCHESTRATOR_MASTERS", "ORCHESTRATOR_FACTS"
 
 @dataclass(frozen=True, slots=True)
 class Occasion:
-    """The reason why a hook runs. ``undoes`` is the run that is being undone, if any."""
+    """The run for which a hook is called. ``undoes`` is the id of the run that is being undone, if any."""
 
     kind: str
     run: str
@@ -33,8 +33,8 @@ class Occasion:
     undoes: str = ""
 
     def environment(self, masters: Sequence[Master]) -> dict[str, str]:
-        """The environment of a hook on any machine; never a secret."""
-        known = {
+        """Return the environment variables that a hook gets on any machine. They contain no secrets."""
+        variables = {
             "ORCHESTRATOR_KIND": self.kind,
             "ORCHESTRATOR_RUN": self.run,
             "ORCHESTRATOR_CLUSTER": self.cluster,
@@ -43,17 +43,17 @@ class Occasion:
             "ORCHESTRATOR_SNAPSHOT_SHA256": self.snapshot.sha256,
             "ORCHESTRATOR_SNAPSHOT_TAKEN_UTC": (self.snapshot.newest_renewal_utc or "").replace("+00:00", "Z"),
         }
-        return known | ({"ORCHESTRATOR_UNDOES": self.undoes} if self.undoes else {})
+        return variables | ({"ORCHESTRATOR_UNDOES": self.undoes} if self.undoes else {})
 
 
 def volumes_phase(
-    policy: Volumes | VolumesHook | None, masters: Sequence[Master], occasion: Occasion, held: Probe
+    policy: Volumes | VolumesHook | None, masters: Sequence[Master], context: Occasion, held: Probe
 ) -> Phase:
-    """The phase of a restore. ``held``: every master is still down."""
+    """Return the volumes phase of a restore. ``held`` is the probe that checks that every master is still held down."""
     if isinstance(policy, VolumesHook):
-        steps = hook_steps(StepName.VOLUMES_HOOK, policy.hook, policy, masters, masters, occasion)
-        back = f"run {shell_line(policy.undo)}" if policy.undo else "ask you to undo what the hook did"
-        note = f"{hook_note(steps)}. An abort or a rollback will {back}"
+        steps = hook_steps(StepName.VOLUMES_HOOK, policy.hook, policy, masters, masters, context)
+        undo = f"run {shell_line(policy.undo)}" if policy.undo else "ask you to undo what the hook did"
+        note = f"{hook_note(steps)}. An abort or a rollback will {undo}"
         return make_phase(PhaseName.VOLUMES, steps, requires=held, note=note)
     if policy is not Volumes.PAUSE:
         return make_phase(PhaseName.VOLUMES, (), note="policy `none`: persistent volumes are not changed")
@@ -63,7 +63,7 @@ def volumes_phase(
 
 
 def pause_step(host: str, title: str, question: str) -> Step:
-    """A step that waits for the operator. The marker of the answer is on ``host``."""
+    """Return a step that waits for the operator's confirmation, which is recorded in a marker on ``host``."""
     act = Pause(question=question, answer_flag=ANSWER_FLAG)
     return Step(id=f"{StepName.VOLUMES_PAUSE}/{host}", host=host, title=title, act=act, rerunnable=True)
 
@@ -72,25 +72,28 @@ def hook_steps(
     name: str,
     argv: tuple[str, ...],
     policy: VolumesHook,
-    where: Sequence[Master],
+    targets: Sequence[Master],
     masters: Sequence[Master],
-    occasion: Occasion,
+    context: Occasion,
 ) -> tuple[Step, ...]:
-    """A step for each master of ``where``, or a single one on the laptop, which counts as the first master's step."""
-    common = occasion.environment(masters)
-    undo = f"run {shell_line(policy.undo)}" if policy.undo else "the operator's own"
+    """Return the steps that run a hook: one on each master in ``targets``, or a single one on the laptop.
+
+    A step on the laptop is listed under the first target. ``masters`` are the names for the hook's environment.
+    """
+    common = context.environment(masters)
+    undo = f"run {shell_line(policy.undo)}" if policy.undo else "left to the operator"
     steps = []
-    for master in where:
-        act: Hook | LocalHook = LocalHook(argv=argv, env=common, timeout_s=policy.timeout_s, answer_flag=ANSWER_FLAG)
+    for master in targets:
+        action: Hook | LocalHook = LocalHook(argv=argv, env=common, timeout_s=policy.timeout_s, answer_flag=ANSWER_FLAG)
         if policy.on is HookPlace.MASTERS:
-            env = common | _environment_of(master)
-            act = Hook(argv=argv, env=env, timeout_s=policy.timeout_s, answer_flag=ANSWER_FLAG)
+            env = common | _master_environment(master)
+            action = Hook(argv=argv, env=env, timeout_s=policy.timeout_s, answer_flag=ANSWER_FLAG)
         steps.append(
             Step(
                 id=f"{name}/{master.name}",
                 host=master.name,
                 title=f"run {shell_line(argv)}",
-                act=act,
+                act=action,
                 rerunnable=policy.rerunnable,
                 undo=undo,
             )
@@ -98,8 +101,8 @@ def hook_steps(
     return tuple(steps[:1] if policy.on is HookPlace.LAPTOP else steps)
 
 
-def _environment_of(master: Master) -> dict[str, str]:
-    """The additional environment of a hook on a master."""
+def _master_environment(master: Master) -> dict[str, str]:
+    """Return the additional environment variables of a hook that runs on a master."""
     return {
         "ORCHESTRATOR_HOST": master.name,
         "ORCHESTRATOR_NODE": master.host.node,
@@ -110,14 +113,14 @@ def _environment_of(master: Master) -> dict[str, str]:
 
 
 def hook_note(steps: Sequence[Step]) -> str:
-    """A note on the hook's environment, for readers of the plan."""
+    """Return a note for readers of the plan that lists the hook's environment variables."""
     names = {name for step in steps if isinstance(step.act, Hook | LocalHook) for name in step.act.env}
-    told = ", ".join(sorted(names - {FACTS}))
-    return f"its environment has {told}; {FACTS} is the path of a file with this whole plan"
+    listed = ", ".join(sorted(names - {FACTS}))
+    return f"its environment has {listed}; {FACTS} is the path of a file with this whole plan"
 
 
 def with_masters(step: Step, masters: Sequence[str]) -> Step:
-    """The same step, but the hook's environment names only these masters."""
+    """Return the step with ``masters`` as the list of masters in its hook's environment, if it runs a hook."""
     if not isinstance(step.act, Hook | LocalHook):
         return step
     env = step.act.env | {MASTERS: " ".join(masters)}

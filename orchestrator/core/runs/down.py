@@ -1,4 +1,4 @@
-"""What a run has stopped and not started again, derived from its plan and its markers."""
+"""The components that a run has stopped and not started again, derived from its plan and its markers."""
 
 from __future__ import annotations
 
@@ -15,13 +15,13 @@ from orchestrator.core.runs.progress import Before, judge_past
 
 
 class Component(StrEnum):
-    """Something on a host that is not in service because of a run."""
+    """A part of a host's control plane that is out of service because of a run."""
 
     ETCD = "etcd"
     API_SERVER = "api-server"
     CONTROLLERS = "controllers"
     HOLD = "hold"  # the services may still run, but would not start again
-    UNKNOWN = "unknown"  # the host does not answer, and the run has begun to stop others
+    UNKNOWN = "unknown"  # the host is unreachable, and the run has started to stop other hosts
 
 
 Down = Mapping[str, tuple[Component, ...]]
@@ -35,20 +35,24 @@ _STARTED_BY = {
     Component.CONTROLLERS: (*_STARTS_API, StepName.API_CONTROLLERS, StepName.RELEASE_START),
     Component.HOLD: (StepName.START_LIFT, StepName.API_LIFT),
 }
-"""The last of these steps that a host has in the plan starts the component there."""
+"""The steps that can start each component. On a given host, the last of them in the plan does so."""
 
 
 def still_down(plan: Plan, records: Records, before: Down | None = None) -> Down:
-    """Find what is down. ``before`` is what the run that this one undoes, or takes over, has left down.
+    """Return the components that are down, by host.
 
-    A step that has begun to stop something counts as having stopped it; only a completed step starts it again.
+    ``before`` is what was left down by the run that this one undoes or takes over. A component counts as stopped as
+    soon as the step that stops it has started. It counts as running again only when the step that starts it has
+    completed.
     """
     before = before or {}
     steps: dict[str, list[Step]] = {host.name: [] for host in plan.inventory.stopped}
     for step in (step for phase in plan.phases for step in phase.steps if step.host in steps):
         steps[step.host].append(step)
     down = {
-        host: _on_host(steps[host], records[host], before.get(host, ()), _stopped_by_phase(plan, host, steps[host]))
+        host: _down_on_host(
+            steps[host], records[host], before.get(host, ()), _stopped_by_phase(plan, host, steps[host])
+        )
         for host in steps
         if host in records
     }
@@ -76,7 +80,7 @@ def _stopped_by_phase(plan: Plan, host: str, steps: Sequence[Step]) -> dict[Phas
     return {PhaseName.STOP: control_plane if has_api_server else (), PhaseName.DOWN: etcd}
 
 
-def _on_host(
+def _down_on_host(
     steps: Sequence[Step],
     records: Sequence[ActionRecord],
     before: Sequence[Component],
@@ -86,12 +90,17 @@ def _on_host(
     for name in (step_name(record.step) for record in records if record.state is not ActionState.WAITING):
         if name:
             stopped.update((Component.HOLD,) if name is StepName.STOP_HOLD else by_phase.get(phase_of(name), ()))
-    if Component.UNKNOWN in stopped:  # the host answers again, but what the earlier run did there is still unknown
+    if Component.UNKNOWN in stopped:  # the host is reachable again, but what the earlier run did there is unknown
         stopped = {*stopped, *_STARTED_BY}
-    return tuple(part for part, names in _STARTED_BY.items() if part in stopped and not _has_run(names, steps, records))
+    return tuple(
+        part for part, names in _STARTED_BY.items() if part in stopped and not _is_last_step_done(names, steps, records)
+    )
 
 
-def _has_run(names: Sequence[StepName], steps: Sequence[Step], records: Sequence[ActionRecord]) -> bool:
-    """Return whether the last step with one of these names is done. One that was found done has no marker."""
+def _is_last_step_done(names: Sequence[StepName], steps: Sequence[Step], records: Sequence[ActionRecord]) -> bool:
+    """Return whether the last step with one of these names is done.
+
+    A step that was skipped because it was already done has no marker, so a completed later step also counts.
+    """
     last = max((index for index, step in enumerate(steps) if step.name in names), default=len(steps))
     return any(judge_past(step, records) is Before.DONE for step in steps[last:])

@@ -1,4 +1,4 @@
-"""The runs that a cluster has seen, and what is left of each. Pure."""
+"""The history of a cluster's runs, and what can still be done with each."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ UNDOS = ("abort", "rollback")
 
 @dataclass(frozen=True, slots=True)
 class Seen:
-    """What the masters say of one run: its plan, its markers, and the run that has undone it."""
+    """A run as the masters report it: its plan, its markers, and the id of the run that has undone it, if any."""
 
     plan: Plan
     records: Records
@@ -28,9 +28,15 @@ class Seen:
 
 @dataclass(frozen=True, slots=True)
 class PastRun:
-    """One run and what can still be done about it. ``stopped_in`` names the phase that it did not get through; empty if
-    it is complete. ``finished_by`` is the run that has deleted what this one kept. ``superseded_by`` are the later
-    restores that are in effect."""
+    """One run, and what can still be done with it.
+
+    Attributes:
+        stopped_in: The phase that the run did not complete, or empty if the run is complete.
+        undone_by: The run that has undone this one.
+        finished_by: The run that has deleted the old data that this one kept.
+        commands: The commands that still apply to the run: `rollback`, `finish`, both or neither.
+        superseded_by: The later restores that are in effect.
+    """
 
     plan: Plan
     stopped_in: str = ""
@@ -42,43 +48,50 @@ class PastRun:
 
 @dataclass(frozen=True, slots=True)
 class RunHistory:
-    """The runs that the masters know, the newest first. ``unreadable`` has the others, with the reason for each."""
+    """The runs that the masters have a record of, newest first.
+
+    ``unreadable`` lists the runs that could not be read, with the reason for each.
+    """
 
     runs: tuple[PastRun, ...] = ()
     unreadable: Mapping[str, str] = field(default_factory=dict)
 
 
 def had_plan(records: Records) -> bool:
-    """Whether a step of a plan has begun. Backups, salvages and rehearsals leave markers, too, but have no plan."""
+    """Return whether a step of a plan has started. Backups, salvages and rehearsals leave markers but have no plan."""
     phases = {*PhaseName} - {PhaseName.STAGE}  # a salvage stages etcd, too
-    return any(record.step.partition(".")[0] in phases for of_host in records.values() for record in of_host)
+    return any(record.step.partition(".")[0] in phases for host_records in records.values() for record in host_records)
 
 
-def past_runs(seen: Sequence[Seen], unreadable: Collection[str] = ()) -> tuple[PastRun, ...]:
-    """Find what is left of each run, the newest first. A later run that is unreadable may have been a restore."""
-    finishes = [run.plan for run in seen if run.plan.kind == "finish" and not _stopped_in(run)]
+def past_runs(observed: Sequence[Seen], unreadable: Collection[str] = ()) -> tuple[PastRun, ...]:
+    """Work out what can still be done with each run. The runs are given and returned newest first.
+
+    An unreadable run may have been a restore, so it counts as superseding all earlier runs.
+    """
+    finishes = [run.plan for run in observed if run.plan.kind == "finish" and not _stopped_in(run)]
     finished = {name: plan.run for plan in finishes for name in _finished_by(plan)}
-    kinds = {run.plan.run: run.plan.kind for run in seen}
-    found: list[PastRun] = []
-    later: tuple[str, ...] = ()
-    for run in seen:
+    kinds = {run.plan.run: run.plan.kind for run in observed}
+    runs: list[PastRun] = []
+    later_restores: tuple[str, ...] = ()
+    for run in observed:
         plan, stopped_in, finished_by = run.plan, _stopped_in(run), finished.get(run.plan.run, "")
-        keeps = plan.kind in KEEPS_DATA and (plan.kind != "join" or plan.estimate.kept_bytes > 0)
-        is_left = keeps and not (stopped_in or run.undone_by or finished_by)
-        superseded_by = tuple(sorted({*later, *(name for name in unreadable if name > plan.run)}))
-        rolls_back = is_left and not superseded_by and _has_way_back(run)
-        can = (*(("rollback",) if rolls_back else ()), *(("finish",) if is_left else ()))
-        found.append(PastRun(plan, stopped_in, run.undone_by, finished_by, can, superseded_by))
+        keeps_data = plan.kind in KEEPS_DATA and (plan.kind != "join" or plan.estimate.kept_bytes > 0)
+        has_leftovers = keeps_data and not (stopped_in or run.undone_by or finished_by)
+        superseded_by = tuple(sorted({*later_restores, *(name for name in unreadable if name > plan.run)}))
+        can_roll_back = has_leftovers and not superseded_by and _can_roll_back(run)
+        rollback = ("rollback",) if can_roll_back else ()
+        finish = ("finish",) if has_leftovers else ()
+        runs.append(PastRun(plan, stopped_in, run.undone_by, finished_by, (*rollback, *finish), superseded_by))
         if _is_in_effect(run, kinds):
-            later = (plan.run, *later)
-    return tuple(found)
+            later_restores = (plan.run, *later_restores)
+    return tuple(runs)
 
 
 def finished_with(run: PastRun, runs: Sequence[PastRun], *, sweeps: bool) -> tuple[str, ...]:
     """Return the other runs whose files a finish of this run deletes.
 
-    These are the runs that it has undone or taken over. With ``sweeps``, they are also all earlier aborts and rollbacks
-    with the runs that they have undone: no command can use their files any more.
+    These are the runs that it has undone or taken over. ``include_earlier_undos`` adds all earlier aborts and rollbacks
+    and the runs that they have undone, because no command can use their files any more.
     """
     by_name = {other.plan.run: other for other in runs}
     earlier = runs[runs.index(run) + 1 :] if sweeps else ()
@@ -88,36 +101,35 @@ def finished_with(run: PastRun, runs: Sequence[PastRun], *, sweeps: bool) -> tup
         while name and name not in (run.plan.run, *names):
             names.append(name)
             name = by_name[name].plan.undoes if name in by_name else ""
-    has_data = {name for name in names if name not in by_name or by_name[name].plan.kind != "put-back"}
-    return tuple(name for name in names if name in has_data)
+    return tuple(name for name in names if name not in by_name or by_name[name].plan.kind != "put-back")
 
 
 def _finished_by(finish: Plan) -> Iterator[str]:
-    """Yield the runs whose files that plan deletes."""
+    """Yield the runs whose files the finish plan deletes."""
     yield finish.undoes
     for step in (step for phase in finish.phases for step in phase.steps):
         if isinstance(step.act, Script) and (name := step.act.values.get("undone")):
             yield str(name)
 
 
-def _has_way_back(run: Seen) -> bool:
-    """Whether the old data of the run served, and every master still has it."""
+def _can_roll_back(run: Seen) -> bool:
+    """Return whether the run can be rolled back: the old cluster had a quorum, and no master was replaced since."""
     if run.plan.kind == "restore":
         return run.plan.had_quorum and not blank_masters(run.plan, run.records)
     return run.plan.kind == "put-back"
 
 
 def _is_in_effect(run: Seen, kinds: Mapping[str, str]) -> bool:
-    """Whether it is a restore that has replaced the cluster's data, and that was not rolled back."""
+    """Return whether the run is a restore that has replaced the cluster's data and was not undone."""
     has_started = any(
         phase_of(record.step) is PhaseName.START for records in run.records.values() for record in records
     )
     return run.plan.kind == "restore" and has_started and kinds.get(run.undone_by) not in UNDOS
 
 
-def _stopped_in(seen: Seen) -> str:
-    """The phase that the run did not get through; empty if it is complete."""
-    if is_released(seen.plan, seen.records):
+def _stopped_in(run: Seen) -> str:
+    """Return the phase that the run did not complete, or an empty string if the run is complete."""
+    if is_released(run.plan, run.records):
         return ""
-    everything = [record for records in seen.records.values() for record in records]
-    return seen.plan.phases[open_phase(seen.plan, everything)].name.value
+    all_records = [record for records in run.records.values() for record in records]
+    return run.plan.phases[open_phase(run.plan, all_records)].name.value

@@ -1,29 +1,33 @@
-"""The phases of a restore, in their order, and the theory of operation.
+"""The phases of a restore in their order, and the theory of operation.
 
 Theory of operation
 
-1. A plan is data; a run carries out that data and nothing else. Observing and planning change nothing.
-2. The hosts are the truth. The journal on the laptop is history: another laptop can continue with the inventory.
-3. An act runs once per attempt, detached from the process that started it. An act that died (it started, has no end
-   and no longer runs) is judged by a look. It runs again only in a later attempt, and only if its step is rerunnable.
-   Acts of one host with nothing to see between them travel in one call; the first that fails ends the call. The next
-   look at the host travels with them.
-4. Settle, then fence. Every attempt first takes each host's lock, so that older acts have ended, and writes a higher
-   attempt number there. Every act compares its own number under the lock before it changes anything.
-5. A phase ends with a barrier. It opens when a look shows that every master is done; one failed master keeps it shut.
-   A quorum can go through some phases without a late master: `core.plans.late` says which, and why.
-   All masters are seen within five seconds: one that ended earlier is asked again.
-6. Hold what is stopped. From stop to start a drop-in and a hold file keep every stopped unit down, through reboots.
-   What is stopped has ended only if no process of it is alive. Clients of etcd end before etcd, on all masters: an API
-   server that has lost its etcd closes its port, lives on for a minute, and serves its old cache on the restored data.
-   Something may still come up after that. The data is moved meanwhile, because moving it can be undone: the barrier of
-   commit opens only if nothing has come up for two seconds. An act that moves data holds the lock of etcd's database.
-7. Never delete what this run did not make: rename it with the run's id.
-8. No start anywhere until every master is proven to be in the same state, or is late and held.
-9. A host's failure is a value; only the program's failure is an exception.
+1. A plan is data, and a run executes that data and nothing else. Gathering facts and planning change nothing.
+2. The hosts are the source of truth. The journal on the laptop is only history, so another laptop can continue a run
+   with nothing but the inventory.
+3. An action runs once per attempt, detached from the process that started it. If an action died (it started, recorded
+   no result and is no longer running), a probe determines its effect. It runs again only in a later attempt, and only
+   if its step is rerunnable. Consecutive actions on one host that need no probe in between are sent in one SSH call,
+   which stops at the first failure. The next query to that host is sent in the same call.
+4. Settle, then fence. Every attempt first takes each host's lock, which waits for older actions to finish (settling).
+   It then writes a higher attempt number there (fencing). Every action compares its own attempt number with that one,
+   under the lock, before it changes anything.
+5. A phase ends with a barrier, which opens when a probe shows that every master is done. One failed master keeps it
+   closed. A quorum can go through some phases without a late master; `core.plans.late` explains which and why. All
+   responses must come from the same five seconds, so a master that finished earlier is queried again.
+6. Whatever is stopped is also held. From the stop phase to the start phase, a systemd drop-in and a hold file keep
+   every stopped unit down, even through reboots. A service counts as stopped only if none of its processes is alive.
+   On all masters, etcd's clients stop before etcd. An API server that has lost its etcd closes its port but stays alive
+   for a minute, and would then serve its old cache on top of the restored data. A process may still start again after
+   it was stopped. The run moves the data without waiting for that, because the move can be undone, but the barrier of
+   the commit phase opens only if nothing has started for two seconds. An action that moves data holds the lock of
+   etcd's database.
+7. A run never deletes what it did not create. It renames such files, adding the run's id.
+8. No master starts until every master is proven to be in the same state, or is late and held.
+9. A host's failure is a value. Only a failure of this tool itself is an exception.
 
-A resumed run continues at the last phase in which any step has begun, according to the markers on the hosts. It looks
-again at that phase's steps, and at what the phase requires.
+A resumed run continues at the last phase in which any step has started, according to the markers on the hosts. It
+checks that phase's steps and preconditions again.
 """
 
 from __future__ import annotations
@@ -37,13 +41,13 @@ from orchestrator.core.model.plan import Phase, Plan, Step
 from orchestrator.core.model.step_name import PhaseName, StepName
 
 GIVE_BACK: str = StepName.CLAIM_GIVE_BACK
-"""The step name under which a claim is given back. A marker of the release phase would tell the next attempt that the
-run is complete."""
+"""The step name under which claims are released after a failed claim phase. The normal name would leave a marker of
+the release phase, which would tell the next attempt that the run is complete."""
 
 
 @dataclass(frozen=True, slots=True)
 class PhaseRule:
-    """What is true of a phase in every strategy. After a ``destructive`` phase, only a rollback undoes the run."""
+    """The defaults of a phase in every strategy. After a ``destructive`` phase, only a rollback undoes the run."""
 
     title: str
     destructive: bool = False
@@ -51,7 +55,7 @@ class PhaseRule:
 
 PHASES: dict[PhaseName, PhaseRule] = {
     PhaseName.CLAIM: PhaseRule("claim every master for this run"),
-    PhaseName.SAFEGUARD: PhaseRule("take a safety snapshot, if a quorum answers"),
+    PhaseName.SAFEGUARD: PhaseRule("take a safety snapshot, if the cluster has a quorum"),
     PhaseName.STAGE: PhaseRule("copy the snapshot to every master"),
     PhaseName.RESOLVE: PhaseRule("make the peers' names resolve on every master"),
     PhaseName.STOP: PhaseRule("stop the API servers and controllers on every master, and keep them down"),
@@ -67,9 +71,9 @@ PHASES: dict[PhaseName, PhaseRule] = {
 
 
 def open_phase(plan: Plan, records: Sequence[ActionRecord]) -> int:
-    """The index of the phase at which a run continues: the last one in which a step has begun, or else the first.
+    """Return the index of the last phase in which a step has started, or 0 if none has.
 
-    A phase begins only after the barrier of the previous phase, so all earlier phases are done.
+    A phase starts only after the barrier of the previous phase, so all earlier phases are done.
     """
     begun = {record.step.removesuffix(BEGUN) for record in records}
     last = 0
@@ -93,5 +97,5 @@ def give_back_steps(plan: Plan, failed: Phase, hosts: Sequence[str]) -> list[Ste
 
 
 def point_of_no_return(plan: Plan) -> Phase | None:
-    """The first phase after which only a rollback undoes the run; None if the plan has no such phase."""
+    """Return the first phase after which only a rollback undoes the run, or None if the plan has no such phase."""
     return next((phase for phase in plan.phases if phase.destructive), None)

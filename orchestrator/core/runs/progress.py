@@ -1,4 +1,7 @@
-"""Which steps are done, in doubt or left: derived from the markers on the hosts, never stored. Pure."""
+"""Decisions during a run: which steps are done, which run together, and which error a failure leads to.
+
+Progress is never stored. It is always derived from the markers on the hosts.
+"""
 
 from __future__ import annotations
 
@@ -30,7 +33,7 @@ CLAIMED_BY_ANOTHER = 11
 
 
 class Before(StrEnum):
-    """What the markers say about a step before an attempt begins it."""
+    """The result of a step in earlier attempts, according to its markers."""
 
     NEVER = "never"
     DONE = "done"
@@ -39,18 +42,18 @@ class Before(StrEnum):
 
 
 def records_of(step: Step, records: Mapping[str, Sequence[ActionRecord]]) -> Sequence[ActionRecord]:
-    """The markers that concern a step: those on its host; for a hook on the laptop, those on every host."""
+    """Return the markers that concern a step: those on its host, or those on all hosts for a laptop hook."""
     if isinstance(step.act, LocalHook):
-        return [record for host in records.values() for record in host]
+        return [record for host_records in records.values() for record in host_records]
     return records.get(step.host, ())
 
 
 def judge_past(step: Step, records: Sequence[ActionRecord]) -> Before:
-    """Judge a step by its markers; the newest attempt decides."""
+    """Return the step's result in earlier attempts. The newest attempt that started the step decides."""
     if isinstance(step.act, Hook | LocalHook):
         return _judge_hook(step, records)
-    mine = sorted((record for record in records if record.step == step.name), key=lambda record: record.attempt)
-    begun = [record for record in mine if record.state is not ActionState.WAITING]
+    step_records = sorted((record for record in records if record.step == step.name), key=lambda record: record.attempt)
+    begun = [record for record in step_records if record.state is not ActionState.WAITING]
     if not begun:
         return Before.NEVER
     last = begun[-1]
@@ -60,31 +63,44 @@ def judge_past(step: Step, records: Sequence[ActionRecord]) -> Before:
 
 
 def _judge_hook(step: Step, records: Sequence[ActionRecord]) -> Before:
-    """Judge a hook. It has failed only if it reported so itself. If it was cut off, its result is unknown: it died."""
-    begun = [it for it in records if it.step in (step.name, step.name + BEGUN) and it.state is not ActionState.WAITING]
-    newest = max((it.attempt for it in begun), default=0)
-    ends = [
-        it.exit_code for it in begun if it.attempt == newest and it.step == step.name and it.state is ActionState.ENDED
+    """Return a hook's result in earlier attempts.
+
+    A hook counts as failed only if it reported a failure itself. An interrupted hook has an unknown result, and counts
+    as having died.
+    """
+    begun = [
+        record
+        for record in records
+        if record.step in (step.name, step.name + BEGUN) and record.state is not ActionState.WAITING
     ]
-    if not ends or ends[0] is None:
+    newest = max((record.attempt for record in begun), default=0)
+    exit_codes = [
+        record.exit_code
+        for record in begun
+        if record.attempt == newest and record.step == step.name and record.state is ActionState.ENDED
+    ]
+    if not exit_codes or exit_codes[0] is None:
         return Before.DIED if begun else Before.NEVER
-    if was_cut_off(ends[0]):
+    if was_cut_off(exit_codes[0]):
         return Before.DIED
-    return Before.FAILED if ends[0] else Before.DONE
+    return Before.FAILED if exit_codes[0] else Before.DONE
 
 
 def refusal(step: Step, past: Before) -> str:
-    """Why this step may not run (again), or an empty text."""
+    """Return the reason why the step must not run again, or an empty string if it may."""
     if past in (Before.NEVER, Before.DONE) or step.rerunnable or isinstance(step.act, Push):
         return ""
     if isinstance(step.act, Hook | LocalHook):
-        doubt = "it began in an earlier attempt and its result is unknown: check what it has done"
-        return doubt if past is Before.DIED else ""
+        reason = "it began in an earlier attempt and its result is unknown: check what it has done"
+        return reason if past is Before.DIED else ""
     return f"it {past} in an earlier attempt, and running it again is not safe: check the host, then roll back"
 
 
 def is_confirmed(step: Step, past: Before, answers: frozenset[str]) -> bool:
-    """Whether the operator confirms an unfinished hook's work as done. A hook that never began cannot be skipped."""
+    """Return whether the operator has confirmed that the work of a failed or interrupted hook is done.
+
+    ``answers`` are the confirmation options on the command line. A hook that never started cannot be skipped.
+    """
     return (
         isinstance(step.act, Hook | LocalHook)
         and past in (Before.FAILED, Before.DIED)
@@ -93,7 +109,7 @@ def is_confirmed(step: Step, past: Before, answers: frozenset[str]) -> bool:
 
 
 def by_host(steps: Sequence[Step]) -> list[list[Step]]:
-    """The steps of each host, in their order."""
+    """Group the steps by host, keeping their order."""
     hosts: dict[str, list[Step]] = {}
     for step in steps:
         hosts.setdefault(step.host, []).append(step)
@@ -101,8 +117,11 @@ def by_host(steps: Sequence[Step]) -> list[list[Step]]:
 
 
 def rounds(phase: Phase) -> Iterator[tuple[Sequence[Step], float]]:
-    """The steps of a phase that may run side by side, and how many seconds after one another hosts begin at most."""
-    if phase.name is PhaseName.STOP:  # a host that cannot be held must not cost the others an outage
+    """Split the phase into consecutive rounds, within which hosts may work in parallel.
+
+    Yield each round's steps, and the maximum number of seconds for which a host waits for the previous host.
+    """
+    if phase.name is PhaseName.STOP:  # hold all hosts first, so that a failed hold causes no outage
         yield [step for step in phase.steps if not starts_outage(step)], 0.0
         yield [step for step in phase.steps if starts_outage(step)], 0.0
     elif phase.order is Order.STAGGERED:
@@ -120,83 +139,103 @@ def _staggered(steps: Sequence[Step]) -> Iterator[tuple[Sequence[Step], float]]:
         else:
             at_once.append(step)
     yield at_once, 0.0
-    yield [step for its in waiting.values() for step in its], STAGGER_S
+    yield [step for host_steps in waiting.values() for step in host_steps], STAGGER_S
 
 
 def travel_together(
     steps: Sequence[Step], records: Mapping[str, Sequence[ActionRecord]], *, time_has_passed: bool
 ) -> int:
-    """How many of the next steps one call can hand over: those of one host with nothing to be seen between them."""
-    number = 1
-    for before, step in pairwise(steps):
-        waits = before.done_if is not None and before.done_if.wait_s > 0
-        looks = time_has_passed and (step.done_if is not None or step.requires is not None)
+    """Return how many of the next steps fit into one SSH call.
+
+    They must be plain commands on the same host, with no probe in between. If ``time_has_passed`` since the last
+    barrier, a step's own probes must run before its action, so such a step starts a new call.
+    """
+    count = 1
+    for previous, step in pairwise(steps):
+        waits = previous.done_if is not None and previous.done_if.wait_s > 0
+        needs_probe = time_has_passed and (step.done_if is not None or step.requires is not None)
         is_new = judge_past(step, records_of(step, records)) is Before.NEVER and not step.repairs
-        if waits or looks or not is_new or before.host != step.host or not (is_plain(before) and is_plain(step)):
+        if (
+            waits
+            or needs_probe
+            or not is_new
+            or previous.host != step.host
+            or not (is_plain(previous) and is_plain(step))
+        ):
             break
-        number += 1
-    return number
+        count += 1
+    return count
 
 
 def look_after(step: Step, phase: Phase) -> Query | None:
-    """The look that travels with a step, because it is the next one at that host: it waits for the step's effect or,
-    after the last step of the host, it is the barrier's."""
-    looks: Sequence[Query] = ()
+    """Return the query to send in the same SSH call as the step, if there is exactly one.
+
+    This is the query that waits for the step's effect or, after the host's last step, the host's query in the barrier.
+    """
+    queries: Sequence[Query] = ()
     if step.done_if and step.done_if.wait_s:
-        looks = step.done_if.looks
-    elif phase.barrier and not phase.barrier.dwell_s and step == [it for it in phase.steps if it.host == step.host][-1]:
-        looks = [look for look in phase.barrier.looks if look.host == step.host]
-    return looks[0] if len(looks) == 1 and is_plain(step) else None
+        queries = step.done_if.looks
+    elif phase.barrier and not phase.barrier.dwell_s:
+        host_steps = [other for other in phase.steps if other.host == step.host]
+        if step == host_steps[-1]:
+            queries = [query for query in phase.barrier.looks if query.host == step.host]
+    return queries[0] if len(queries) == 1 and is_plain(step) else None
 
 
 def is_plain(step: Step) -> bool:
-    """Whether a command on its host is all that the step does."""
+    """Return whether the step's action is an ordinary command or script on its host."""
     return isinstance(step.act, Exec | Script)
 
 
 def is_optional(step: Step) -> bool:
-    """Whether the next steps of its host run even if it fails."""
+    """Return whether the host's next steps run even if this step fails."""
     name = step_name(step.name)
     return name is not None and name.is_optional
 
 
 def starts_outage(step: Step) -> bool:
+    """Return whether the step stops services."""
     name = step_name(step.name)
     return name is not None and name.starts_outage
 
 
 def batches(steps: Sequence[Step], size: int) -> Iterator[Sequence[Step]]:
-    """The steps in groups of at most ``size``."""
+    """Yield the steps in groups of at most ``size``."""
     for start in range(0, len(steps), size):
         yield steps[start : start + size]
 
 
 def failure_of(phase: PhaseName, failures: Sequence[StepEnd], run: str) -> OrchestratorError:
-    """The error for failed steps: what each host reported, and the exit code that fits."""
-    text = one_per_line(phase, truncate_list([str(end) for end in failures]))
-    lost = any(end.answer is Answer.UNKNOWN for end in failures)
+    """Return the error for failed steps. It lists what each host reported, and its type determines the exit code."""
+    text = one_per_line(phase, truncate_list([str(result) for result in failures]))
+    has_unreachable = any(result.answer is Answer.UNKNOWN for result in failures)
     if phase is PhaseName.CLAIM:
-        if CLAIMED_BY_ANOTHER in {end.outcome.exit_code for end in failures if end.outcome}:
+        if CLAIMED_BY_ANOTHER in {result.outcome.exit_code for result in failures if result.outcome}:
             return LockedError(text, suggest_command("status"))
-        return UnreachableError(text, resume(run)) if lost else OrchestratorError(text, resume(run))
-    if phase is PhaseName.START and not lost and any(end.is_unproven for end in failures):
-        return _unproven(text, run)
-    silent = [host for end in failures for host in end.silent]
-    slow = [host for end in failures for host in end.slow]
-    return _after_hooks(text, failures, run) or _halted(phase, text, run, silent, slow)
+        return UnreachableError(text, resume(run)) if has_unreachable else OrchestratorError(text, resume(run))
+    if phase is PhaseName.START and not has_unreachable and any(result.is_unproven for result in failures):
+        return _unproven_error(text, run)
+    unreachable = [host for result in failures for host in result.silent]
+    slow = [host for result in failures for host in result.slow]
+    return _hook_error(text, failures, run) or _halted_error(phase, text, run, unreachable, slow)
 
 
-def _after_hooks(text: str, failures: Sequence[StepEnd], run: str) -> HaltedError | None:
-    """The error if a hook failed; None if no hook did. The next command resumes the run and with it the hook. After a
-    hook that was cut off there is no next command: the operator must look first."""
-    flag, doubt = "", False
-    for end in failures:
-        if not isinstance(end.step.act, Hook | LocalHook) or end.answer is Answer.UNKNOWN:
+def _hook_error(text: str, failures: Sequence[StepEnd], run: str) -> HaltedError | None:
+    """Return the error for a failed hook, or None if no hook failed.
+
+    The error suggests `resume`, which runs the hook again. After an interrupted hook it suggests no command, because
+    the operator must first check what the hook did.
+    """
+    flag, is_in_doubt = "", False
+    for result in failures:
+        if not isinstance(result.step.act, Hook | LocalHook) or result.answer is Answer.UNKNOWN:
             continue
-        flag, outcome = end.step.act.answer_flag, end.outcome
-        told = outcome is not None and outcome.result is ActionResult.FAILED and not was_cut_off(outcome.exit_code or 0)
-        doubt = doubt or not (told or end.step.rerunnable)
-    if doubt:
+        flag, outcome = result.step.act.answer_flag, result.outcome
+        reported_failure = (
+            outcome is not None and outcome.result is ActionResult.FAILED and not was_cut_off(outcome.exit_code or 0)
+        )
+        is_in_doubt = is_in_doubt or not (reported_failure or result.step.rerunnable)
+    if is_in_doubt:
         return HaltedError(with_advice(text, f"check what it did, and resume with {flag} once its work is done"))
     if flag:
         return HaltedError(with_advice(text, f"`resume` runs it again, and with {flag} skips it as done"), resume(run))
@@ -204,41 +243,46 @@ def _after_hooks(text: str, failures: Sequence[StepEnd], run: str) -> HaltedErro
 
 
 def barrier_error(phase: PhaseName, verdict: ProbeVerdict, run: str) -> OrchestratorError:
-    """The error for a barrier that did not open."""
+    """Return the error for a barrier that did not open."""
     text = one_per_line(phase, [f"{host}: {reason}" for host, reason in verdict.reasons.items()])
     if phase is PhaseName.START and verdict.answer is not Answer.UNKNOWN:
-        return _unproven(text, run)
-    return _halted(phase, text, run, verdict.unreachable, verdict.slow)
+        return _unproven_error(text, run)
+    return _halted_error(phase, text, run, verdict.unreachable, verdict.slow)
 
 
-def _halted(phase: PhaseName, text: str, run: str, silent: Sequence[str], slow: Sequence[str]) -> HaltedError:
-    """The error for a run that can be resumed; for unreachable hosts, with the way on without them."""
-    flags = " ".join(f"--without {host}" for host in dict.fromkeys(silent) if host not in slow)
+def _halted_error(
+    phase: PhaseName, text: str, run: str, unreachable: Sequence[str], slow: Sequence[str]
+) -> HaltedError:
+    """Return the error for a run that can be resumed, with advice on slow and unreachable hosts."""
+    flags = " ".join(f"--without {host}" for host in dict.fromkeys(unreachable) if host not in slow)
     if slow:
         text = with_advice(text, SLOW_REMEDY)
     if flags and phase is not PhaseName.RELEASE:
-        text = with_advice(text, f"`resume` continues when all answer; if one is lost for good, add {flags}")
+        text = with_advice(text, f"`resume` continues when all hosts respond; if one is lost for good, add {flags}")
     return HaltedError(text, resume(run))
 
 
 def failure_of_workers(failures: Sequence[StepEnd], plan: Plan, *, is_resumed: bool) -> HaltedError:
-    """The error for hosts that failed in phase workers. A worker that is unreachable in a second attempt, too, is
-    skipped by the next command: `restart-workers` can restart it if it ever comes back."""
-    text = one_per_line(PhaseName.WORKERS, truncate_list([str(end) for end in failures]))
+    """Return the error for hosts that failed in the workers phase.
+
+    If a worker is still unreachable in a resumed run, the suggested command skips it. `restart-workers` can restart
+    that worker if it comes back.
+    """
+    text = one_per_line(PhaseName.WORKERS, truncate_list([str(result) for result in failures]))
     workers = {host.name for host in plan.inventory.workers}
-    failed = [end for end in failures if end.step.host in workers]
+    failed = [result for result in failures if result.step.host in workers]
     if failed:
-        flags = " ".join(f"--without {end.step.host}" for end in failed[:MAX_LISTED])
+        flags = " ".join(f"--without {result.step.host}" for result in failed[:MAX_LISTED])
         text = with_advice(text, f"`resume` tries again; to skip a worker that is gone for good, add {flags}")
     skipped = [host.name for host in plan.inventory.skipped]
-    skipped += [end.step.host for end in failed if is_resumed and end.answer is Answer.UNKNOWN]
+    skipped += [result.step.host for result in failed if is_resumed and result.answer is Answer.UNKNOWN]
     return HaltedError(text, resume(plan.run, *(word for host in skipped for word in ("--without", host))))
 
 
 def resume(run: str, *flags: str) -> NextStep:
-    """The command that continues a run."""
+    """Return the suggestion to resume the run with these options."""
     return suggest_command("resume", run, *flags)
 
 
-def _unproven(text: str, run: str) -> UnprovenError:
+def _unproven_error(text: str, run: str) -> UnprovenError:
     return UnprovenError(with_advice(text, "`resume` checks again; `status` shows the other ways"), resume(run))

@@ -1,4 +1,4 @@
-"""How steps and runs end, as values: a host's failure is not an exception."""
+"""The results of steps and runs. A failure on a host is a value, not an exception."""
 
 from __future__ import annotations
 
@@ -13,9 +13,14 @@ from orchestrator.errors import NextStep
 
 @dataclass(frozen=True, slots=True)
 class StepEnd:
-    """How a step ended. ``outcome`` is its act's, None if the act did not run. ``silent`` are the hosts that did not
-    answer: a look of this step may ask others than its own. ``slow`` are those of them that are reachable.
-    ``is_repeat``: an earlier attempt has already run the act."""
+    """The result of a step.
+
+    Attributes:
+        outcome: The outcome of the step's action, or None if the action did not run.
+        unreachable: The hosts that did not respond. A step's probes may query other hosts than its own.
+        slow: The hosts in ``unreachable`` that accepted a connection but did not respond in time.
+        is_repeat: Whether an earlier attempt has already run the action.
+    """
 
     step: Step
     ok: bool
@@ -28,29 +33,29 @@ class StepEnd:
 
     @classmethod
     def refused(cls, step: Step, verdict: ProbeVerdict, outcome: ActionOutcome | None = None) -> StepEnd:
-        """The end of a step that a look has refused."""
-        reasons = (why if host == step.host else f"{host}: {why}" for host, why in verdict.reasons.items())
+        """Create the result of a step whose probe did not pass."""
+        reasons = (reason if host == step.host else f"{host}: {reason}" for host, reason in verdict.reasons.items())
         return cls(
             step, False, verdict.answer, "; ".join(dict.fromkeys(reasons)), outcome, verdict.unreachable, verdict.slow
         )
 
     @classmethod
     def failed(cls, step: Step, outcome: ActionOutcome) -> StepEnd:
-        """The end of a step whose act failed or did not finish."""
-        answer, silent = (Answer.UNKNOWN, (step.host,)) if outcome.result is ActionResult.LOST else (Answer.NO, ())
+        """Create the result of a step whose action failed or did not finish."""
+        answer, unreachable = (Answer.UNKNOWN, (step.host,)) if outcome.result is ActionResult.LOST else (Answer.NO, ())
         code = f" (exit {outcome.exit_code})" if outcome.exit_code is not None else ""
-        return cls(step, False, answer, f"{outcome.result}{code}: {outcome.last_line}", outcome, silent)
+        return cls(step, False, answer, f"{outcome.result}{code}: {outcome.last_line}", outcome, unreachable)
 
     @property
     def act_failed(self) -> bool:
-        """Whether the act itself has failed on a host that answers."""
+        """Whether the action itself failed, on a host that is reachable."""
         return self.outcome is not None and self.outcome.result not in (ActionResult.DONE, ActionResult.LOST)
 
     @property
     def is_unproven(self) -> bool:
-        """Whether the look after the act said no, or any look said that waiting will not help."""
-        acted = self.outcome is not None and self.outcome.result is ActionResult.DONE
-        return not self.ok and self.answer is not Answer.UNKNOWN and (acted or self.answer is Answer.WRONG)
+        """Whether the action succeeded but its probe did not pass, or a probe found that waiting will not help."""
+        action_done = self.outcome is not None and self.outcome.result is ActionResult.DONE
+        return not self.ok and self.answer is not Answer.UNKNOWN and (action_done or self.answer is Answer.WRONG)
 
     def __str__(self) -> str:
         return f"{self.step.id}: {self.reason}"
@@ -58,9 +63,15 @@ class StepEnd:
 
 @dataclass(slots=True)
 class Result:
-    """The result of a finished run. Moments are seconds of the coordinator's clock. ``old_pods`` are pods by host that
-    are older than the restored cluster and watch it with old revisions. ``next_step`` goes on after failed workers.
-    ``down`` is what is still down, by host."""
+    """The result of a finished run. Points in time are seconds on the coordinator's clock.
+
+    Attributes:
+        old_pods: The pods that predate the restored cluster and still watch it with old revisions, by host.
+        next_step: The command to suggest if workers have failed.
+        down: The components that are still down, by host.
+        paused_s: The time spent in the volumes phase, which does not count as outage.
+        dwell_s: The time that barriers waited to see the hosts stay down.
+    """
 
     proof: Proof | None = None
     failed_workers: tuple[str, ...] = ()
@@ -76,16 +87,21 @@ class Result:
 
     @property
     def outage_s(self) -> float | None:
-        """Seconds from the first stopped service until every API server is ready and the controllers run, or if none
-        is asked, every member is proven; without pauses. None if nothing stopped."""
+        """The seconds of outage, excluding pauses, or None if nothing was stopped.
+
+        The outage starts with the first stopped service. It ends when every API server is ready and the controllers run
+        or, if no API server is checked, when every member is proven to be restored.
+        """
         if self.stopped_at_s is None or self.up_at_s is None:
             return None
         return self.up_at_s - self.stopped_at_s - self.paused_s
 
     @property
     def etcd_outage_s(self) -> float | None:
-        """The part of it from the beginning of phase down until every member is proven, without pauses. None unless one
-        attempt has seen both."""
+        """The seconds from the start of the down phase until every member is proven to be restored, excluding pauses.
+
+        This is None unless a single attempt covered the whole period.
+        """
         if self.etcd_down_at_s is None or self.etcd_up_at_s is None:
             return None
         return self.etcd_up_at_s - self.etcd_down_at_s - self.paused_s

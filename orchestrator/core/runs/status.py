@@ -1,4 +1,4 @@
-"""The progress of a run by phase and host, derived from the markers on its hosts. Pure; nothing is stored."""
+"""The progress of a run by phase and host, derived from the markers on its hosts."""
 
 from __future__ import annotations
 
@@ -22,13 +22,18 @@ class State(StrEnum):
 
     DONE = "done"
     RUNNING = "running"
-    DOUBT = "in doubt"  # an act failed or died: only a look at the host shows what it did
+    DOUBT = "in doubt"  # an action failed or died, and only a probe can show what it did
     LEFT = "left"
 
 
 @dataclass(frozen=True, slots=True)
 class PhaseState:
-    """One phase: the hosts by state, and the reason for each host where something has begun and is not done."""
+    """The progress of one phase.
+
+    Attributes:
+        hosts: The hosts in each state.
+        reasons: An explanation for each host that has started the phase but not completed it.
+    """
 
     phase: Phase
     hosts: Mapping[State, tuple[str, ...]]
@@ -36,123 +41,135 @@ class PhaseState:
 
     @property
     def state(self) -> State:
-        """The state of the whole phase: the one that most needs attention."""
+        """The state of the whole phase, which is the most urgent state among its hosts."""
         return next((state for state in (State.DOUBT, State.RUNNING, State.LEFT) if self.hosts[state]), State.DONE)
 
 
 def is_released(plan: Plan, records: Records) -> bool:
-    """Whether the run is complete: its last step has released each master that knows the run.
+    """Return whether the run is complete, because it has released every master that has markers of it.
 
-    A master that was replaced since has no markers. One that does not answer counts neither way: if it still has the
-    run's claim, the run is open again when it answers.
+    A master that was replaced after the run has no markers. An unreachable master is ignored. If it still has the run's
+    claim, the run counts as open again once that master responds.
     """
     release = plan.phase(PhaseName.RELEASE)
     steps = release.steps if release else ()
-    freeing = [step for step in steps if step.name in FREEING and records.get(step.host)]
-    return bool(freeing) and all(
-        any(record.step == step.name and record.exit_code == 0 for record in records[step.host]) for step in freeing
+    release_steps = [step for step in steps if step.name in FREEING and records.get(step.host)]
+    return bool(release_steps) and all(
+        any(record.step == step.name and record.exit_code == 0 for record in records[step.host])
+        for step in release_steps
     )
 
 
 def blank_masters(plan: Plan, records: Records) -> tuple[str, ...]:
-    """The masters that answer and have no trace of the run's claim."""
-    asked = [host for host in plan.masters if host in records]
-    return tuple(host for host in asked if all(record.step != StepName.CLAIM_TAKE for record in records[host]))
+    """Return the reachable masters that have no marker of the run's claim step."""
+    reachable = [host for host in plan.masters if host in records]
+    return tuple(host for host in reachable if all(record.step != StepName.CLAIM_TAKE for record in records[host]))
 
 
 def replaced_masters(plan: Plan, records: Records) -> tuple[str, ...]:
-    """The masters without a trace of the run, if most masters say that it has started them all.
+    """Return the masters that were replaced after the run had started all masters.
 
-    A minority could have made up its markers. A late master was never started, so its data may be the old data.
+    Such a master has no markers of the run. A majority of the masters must report that the run got this far, because a
+    minority could have forged its markers. Late masters are excluded: they were never started, so they may still have
+    the old data.
     """
     blank = blank_masters(plan, records)
     others = [host for host in plan.masters if host in records and host not in blank]
     api = plan.phase(PhaseName.API)
-    last = [step for step in (api.steps if api else ()) if step.host in others]
-    is_through = bool(last) and all(judge_past(step, records[step.host]) is Before.DONE for step in last)
-    if 2 * len(others) <= len(plan.masters) or not (is_through or is_released(plan, records)):
+    api_steps = [step for step in (api.steps if api else ()) if step.host in others]
+    api_is_done = bool(api_steps) and all(judge_past(step, records[step.host]) is Before.DONE for step in api_steps)
+    if 2 * len(others) <= len(plan.masters) or not (api_is_done or is_released(plan, records)):
         return ()
     return tuple(host for host in blank if host not in late_masters(plan, records))
 
 
 def phase_states(plan: Plan, records: Records) -> tuple[PhaseState, ...]:
-    """The state of every phase of the plan.
+    """Return the state of every phase of the plan.
 
-    A phase begins only after the barrier of the previous phase, so all phases before the open one are done, except
-    on late masters. A phase without steps counts as left until a later one has begun.
+    A phase starts only after the barrier of the previous phase, so all phases before the current one are done, except
+    on late masters. A phase without steps counts as not done until a later phase has started.
     """
-    now = len(plan.phases) if is_released(plan, records) else next_phase(plan, records)
-    missed = {phase.name: _present(phase, records) for phase in missed_phases(plan, records)}
+    current = len(plan.phases) if is_released(plan, records) else next_phase(plan, records)
+    missed = {phase.name: _state_from_markers(phase, records) for phase in missed_phases(plan, records)}
     return tuple(
-        _past(phase, missed.get(phase.name)) if index < now else _present(phase, records if index == now else {})
+        _earlier_phase_state(phase, missed.get(phase.name))
+        if index < current
+        else _state_from_markers(phase, records if index == current else {})
         for index, phase in enumerate(plan.phases)
     )
 
 
-def _past(phase: Phase, late: PhaseState | None) -> PhaseState:
+def _earlier_phase_state(phase: Phase, late: PhaseState | None) -> PhaseState:
     states = late.hosts if late else dict.fromkeys(State, ())
     behind = {host for state, hosts in states.items() if state is not State.DONE for host in hosts}
     done = tuple(dict.fromkeys(step.host for step in phase.steps if step.host not in behind))
     return PhaseState(phase, {**states, State.DONE: done}, late.reasons if late else {})
 
 
-def _present(phase: Phase, records: Records) -> PhaseState:
-    found: dict[State, list[str]] = {state: [] for state in State}
+def _state_from_markers(phase: Phase, records: Records) -> PhaseState:
+    hosts_by_state: dict[State, list[str]] = {state: [] for state in State}
     reasons: dict[str, str] = {}
     for steps in by_host(phase.steps):
         host = steps[0].host
-        state, reason = _host(steps, records)
-        found[state].append(host)
+        state, reason = _host_state(steps, records)
+        hosts_by_state[state].append(host)
         if reason:
             reasons[host] = reason
     if not phase.steps:
-        found[State.LEFT].append("the barrier")
-    return PhaseState(phase, {state: tuple(hosts) for state, hosts in found.items()}, reasons)
+        hosts_by_state[State.LEFT].append("the barrier")
+    return PhaseState(phase, {state: tuple(hosts) for state, hosts in hosts_by_state.items()}, reasons)
 
 
-def _host(steps: Sequence[Step], everywhere: Records) -> tuple[State, str]:
-    """The state of a host's first step that is not done, and a reason that names the step."""
-    for number, step in enumerate(steps):
-        records = records_of(step, everywhere)
+def _host_state(steps: Sequence[Step], records_by_host: Records) -> tuple[State, str]:
+    """Return the state of the host's first unfinished step, and a reason that names the step."""
+    for index, step in enumerate(steps):
+        records = records_of(step, records_by_host)
         match judge_past(step, records):
             case Before.DONE:
                 continue
             case Before.FAILED:
-                code = max((r for r in records if r.step == step.name), key=lambda r: r.attempt).exit_code
+                code = max(
+                    (record for record in records if record.step == step.name), key=lambda record: record.attempt
+                ).exit_code
                 return State.DOUBT, f"{step.name} failed with exit status {code}"
-            case Before.DIED if any(r.step == step.name and r.state is ActionState.RUNNING for r in records):
+            case Before.DIED if any(
+                record.step == step.name and record.state is ActionState.RUNNING for record in records
+            ):
                 return State.RUNNING, f"{step.name} is running"
             case Before.DIED:
                 return State.DOUBT, f"{step.name} began but did not end"
             case Before.NEVER:
-                return State.LEFT, f"next is {step.name}" if number else ""
+                return State.LEFT, f"next is {step.name}" if index else ""
     return State.DONE, ""
 
 
 def forgotten(plan: Plan, records: Records, unasked: Collection[str] = ()) -> dict[str, str]:
-    """The markers that are missing, by master.
+    """Return a message for each master that lacks a marker which it must have.
 
-    A phase begins only after the barrier of the previous phase. If a marker of an earlier phase is missing, the host
-    was reinstalled or reset to an older state, or its state folder was removed. Or a host has made up the markers of a
-    later phase, so the text names those that have them. A late master has none from its own last phase on. A master
-    that was replaced after the restore was proven needs none: the remaining steps do not depend on its data.
+    A phase starts only after the barrier of the previous phase, so the markers of all earlier phases must exist. If one
+    is missing, the host was reinstalled or reset, or its state directory was removed. Another host may also have forged
+    the markers of a later phase, so the message names the hosts that are furthest ahead.
+
+    There are three exceptions. The ``excluded`` masters are not checked. A late master needs no markers from the phase
+    in which it fell behind. A master that was replaced after the restore was proven needs none at all, because the
+    remaining steps do not depend on its data.
     """
-    asked = set(plan.masters) - set(unasked) - set(replaced_masters(plan, records))
+    checked = set(plan.masters) - set(unasked) - set(replaced_masters(plan, records))
     late = late_masters(plan, records)
-    reached = {host: open_phase(plan, its) for host, its in records.items()}
+    reached = {host: open_phase(plan, host_records) for host, host_records in records.items()}
     first, last = first_by_quorum(plan), max(reached.values(), default=0)
     furthest = join_names([host for host, index in reached.items() if index == last])
-    found: dict[str, str] = {}
+    messages: dict[str, str] = {}
     for index, phase in enumerate(plan.phases[:last]):
         for step in phase.steps:
-            # A push leaves no marker. Nor does a step that a look found done already. A hook on a laptop has many.
-            leaves_none = isinstance(step.act, Push | LocalHook) or step.done_if
+            # Uploads leave no marker, nor do steps skipped as already done. A laptop hook has markers on many hosts.
+            may_have_no_marker = isinstance(step.act, Push | LocalHook) or step.done_if
             is_late = step.host in late and can_wait(step) and index >= max(reached.get(step.host, 0), first)
-            if leaves_none or is_late or step.host not in asked or step.host in found:
+            if may_have_no_marker or is_late or step.host not in checked or step.host in messages:
                 continue
             if judge_past(step, records.get(step.host, ())) is not Before.DONE:
-                what = f"{step.name} was done, but its marker is missing"
-                found[step.host] = (
-                    f"{what}: the host was reinstalled or reset, or the markers of {furthest} are made up"
+                problem = f"{step.name} was done, but its marker is missing"
+                messages[step.host] = (
+                    f"{problem}: the host was reinstalled or reset, or the markers of {furthest} are made up"
                 )
-    return found
+    return messages

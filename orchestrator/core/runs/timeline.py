@@ -1,6 +1,6 @@
-"""A run in time, over all its attempts: from the laptop's journal, or from the markers on the hosts. Pure.
+"""The timeline of a run over all its attempts, from the laptop's journal or from the markers on the hosts.
 
-Both are told as the journal's events, so that everything derived from them works on any laptop.
+Markers are converted to journal events, so that the timeline is also available on a laptop without the journal.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ _TIME = re.compile(r"([0-9]{9,11}) ([A-Za-z0-9._-]{1,200})/([0-9]{1,9}(?:-[a-z0-
 
 @dataclass(frozen=True, slots=True)
 class Span:
-    """One attempt at one step on one host, in seconds since 1970. Without ``ended_s`` no end is known."""
+    """One attempt at one step on one host. Times are Unix times, and ``ended_s`` is None if no end is known."""
 
     host: str
     step: str
@@ -37,20 +37,25 @@ class Span:
 
 @dataclass(frozen=True, slots=True)
 class Outage:
-    """The time without the services that the run stopped, in seconds since 1970. Without ``ended_s`` it goes on.
-    ``paused_s`` of it were the operator's, for persistent volumes."""
+    """The period in which the services that the run stopped were down.
+
+    Attributes:
+        began_s: The start, as a Unix time.
+        ended_s: The end, or None if the outage is ongoing.
+        paused_s: The seconds of the period that were spent restoring persistent volumes.
+    """
 
     began_s: float
     ended_s: float | None = None
     paused_s: float = 0.0
 
     def seconds(self, now_s: float) -> float:
-        """How long it lasted, or lasts until now, without pauses."""
+        """Return the duration of the outage, up to ``now_s`` if it is ongoing, excluding pauses."""
         return max(0.0, (self.ended_s or now_s) - self.began_s - self.paused_s)
 
 
 def seconds_of(event: Event) -> float | None:
-    """When an event happened; None for a line of the journal that is damaged."""
+    """Return the event's Unix time, or None if its line in the journal is damaged."""
     try:
         return moment(str(event.get("at_utc")))
     except ValueError:
@@ -58,17 +63,20 @@ def seconds_of(event: Event) -> float | None:
 
 
 def moment(text: str) -> float:
-    """Parse `2026-11-22T03:10:07Z` -> seconds since 1970. Raises ValueError."""
+    """Convert a timestamp such as `2026-11-22T03:10:07Z` to a Unix time. Raises ValueError."""
     return datetime.fromisoformat(text).timestamp()
 
 
 def marker_events(host: str, times: str, records: Sequence[ActionRecord], ahead_s: float = 0) -> Iterator[Event]:
-    """The events that a host's markers tell. ``times`` has lines `SECONDS STEP/ATTEMPT/started` and `.../exit`;
-    ``ahead_s`` is how much the laptop's clock is ahead of the host's."""
+    """Yield journal events for a host's markers.
+
+    ``times`` has one line per marker: `SECONDS STEP/ATTEMPT/started` or `SECONDS STEP/ATTEMPT/exit`. ``ahead_s`` is how
+    far the laptop's clock is ahead of the host's clock.
+    """
     codes = {(record.step, record.attempt): record.exit_code for record in records}
     for line in times.splitlines():
-        if found := _TIME.fullmatch(line.strip()):
-            seconds, step, attempt, marker = found.groups()
+        if match := _TIME.fullmatch(line.strip()):
+            seconds, step, attempt, marker = match.groups()
             event = {"at_utc": format_utc(int(seconds) + ahead_s), "step": f"{step}/{host}", "attempt": attempt}
             if marker == "started":
                 yield {**event, "kind": "step-started"}
@@ -77,63 +85,63 @@ def marker_events(host: str, times: str, records: Sequence[ActionRecord], ahead_
 
 
 def in_time(events: Iterable[Event]) -> tuple[Event, ...]:
-    """The events in the order of their times; those of one second begin before they end."""
-    return tuple(sorted(events, key=lambda it: (seconds_of(it) or 0, it.get("kind") == "step-ended")))
+    """Sort the events by time. Within one second, the ends of steps come last."""
+    return tuple(sorted(events, key=lambda event: (seconds_of(event) or 0, event.get("kind") == "step-ended")))
 
 
 def all_attempts(journal: Iterable[Event], markers: Iterable[Event]) -> tuple[Event, ...]:
-    """This laptop's journal, and what the hosts' markers tell of the attempts of other laptops."""
-    whole = [event for event in journal if "at_utc" in event]
-    ours = {event.get("attempt") for event in whole}
-    return in_time((*whole, *(event for event in markers if event["attempt"] not in ours)))
+    """Merge this laptop's journal with the marker events of the attempts that other laptops made."""
+    local_events = [event for event in journal if "at_utc" in event]
+    local_attempts = {event.get("attempt") for event in local_events}
+    return in_time((*local_events, *(event for event in markers if event["attempt"] not in local_attempts)))
 
 
 def spans(events: Iterable[Event]) -> tuple[Span, ...]:
-    """The steps that began, in their order, with their ends."""
-    found: dict[tuple[str, str], Span] = {}
+    """Return a span for each started step, in the order in which the steps started."""
+    by_attempt: dict[tuple[str, str], Span] = {}
     for event in events:
         at_s, (step, _, host) = seconds_of(event), str(event.get("step", "")).partition("/")
         key = str(event.get("step")), str(event.get("attempt"))
         if at_s is None or not host:
             continue
         if event["kind"] == "step-started":
-            found[key] = Span(host, step, key[1], at_s)
-        elif event["kind"] == "step-ended" and key in found:
-            began_s, ok = found[key].began_s, bool(event.get("ok"))
-            found[key] = Span(host, step, key[1], began_s, max(at_s, began_s), ok, str(event.get("reason", "")))
-    return tuple(found.values())
+            by_attempt[key] = Span(host, step, key[1], at_s)
+        elif event["kind"] == "step-ended" and key in by_attempt:
+            began_s, ok = by_attempt[key].began_s, bool(event.get("ok"))
+            by_attempt[key] = Span(host, step, key[1], began_s, max(at_s, began_s), ok, str(event.get("reason", "")))
+    return tuple(by_attempt.values())
 
 
 def outage(plan: Plan, events: Iterable[Event]) -> Outage | None:
-    """The outage of a run; None if it has stopped nothing.
+    """Return the outage of a run, or None if the run has stopped nothing.
 
-    It ends with the barrier that sees every API server ready and the controllers running, or if none is asked, every
-    member proven.
+    The outage ends when the barrier of the api phase opens. If that phase has no barrier, it ends when the barrier of
+    the start phase has proven every member.
     """
     api = plan.phase(PhaseName.API)
-    last = PhaseName.API if api and api.barrier else PhaseName.START
+    last_phase = PhaseName.API if api and api.barrier else PhaseName.START
     order = [phase.name for phase in plan.phases]
-    later = set(order[order.index(last) + 1 :]) if last in order else set()
-    began_s = ended_s = pause_s = None
+    later_phases = set(order[order.index(last_phase) + 1 :]) if last_phase in order else set()
+    began_s = ended_s = pause_began_s = None
     paused_s = 0.0
     for event in events:
         at_s, kind = seconds_of(event), event.get("kind")
         if at_s is None:
             continue
-        if kind in ("phase", "attempt-ended") and pause_s is not None:
-            paused_s, pause_s = paused_s + at_s - pause_s, None
+        if kind in ("phase", "attempt-ended") and pause_began_s is not None:
+            paused_s, pause_began_s = paused_s + at_s - pause_began_s, None
         volumes = plan.phase(PhaseName.VOLUMES)
         if kind == "phase" and event.get("phase") == PhaseName.VOLUMES and volumes and volumes.steps:
-            pause_s = at_s
-        if kind == "step-started" and began_s is None and _stops(str(event.get("step"))):
+            pause_began_s = at_s
+        if kind == "step-started" and began_s is None and _stops_services(str(event.get("step"))):
             began_s = at_s
-        is_up = kind == "barrier" and event.get("phase") == last and event.get("answer") == "yes"
-        is_past = kind == "step-started" and phase_of(str(event.get("step"))) in later
+        is_up = kind == "barrier" and event.get("phase") == last_phase and event.get("answer") == "yes"
+        is_past = kind == "step-started" and phase_of(str(event.get("step"))) in later_phases
         if began_s is not None and ended_s is None and (is_up or is_past):
             ended_s = at_s
     return None if began_s is None else Outage(began_s, ended_s, paused_s)
 
 
-def _stops(step: str) -> bool:
+def _stops_services(step: str) -> bool:
     name = step_name(step.partition("/")[0])
     return name is not None and name.starts_outage

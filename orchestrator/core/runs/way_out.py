@@ -1,4 +1,7 @@
-"""The command that leads to a serving cluster if `resume` cannot: abort, rollback, unlock, or a new restore."""
+"""Detection of runs that `resume` cannot complete, and the command to suggest instead.
+
+This command is the run's "way out": an abort, a rollback, an unlock or a new restore.
+"""
 
 from __future__ import annotations
 
@@ -24,9 +27,11 @@ _MEANINGS = {
 
 
 def way_out(plan: Plan, phase: PhaseName, avoid: Collection[str] = ()) -> NextStep:
-    """Return the command that ends a run which is stuck in that phase. ``avoid`` are masters that may lack its
-    files."""
-    names = [each.name for each in plan.phases]
+    """Return the command that ends a run which is stuck in ``phase``.
+
+    ``avoid`` lists the masters that may lack the run's files.
+    """
+    names = [planned.name for planned in plan.phases]
     if plan.kind == "restore" and not plan.undoes:
         if PhaseName.START not in names[: names.index(phase) + 1]:
             return suggest_command("abort", plan.run, *without_options(plan))
@@ -38,12 +43,15 @@ def way_out(plan: Plan, phase: PhaseName, avoid: Collection[str] = ()) -> NextSt
 
 
 def meaning_of(command: NextStep) -> str:
-    """Return what a command from `way_out` does."""
+    """Explain what a command from `way_out_command` does."""
     return _MEANINGS[command.words[0]]
 
 
 def take_over(plan: Plan, phase: PhaseName, avoid: Collection[str] = ()) -> NextStep:
-    """Return the restore that takes over from a run. It reads a master's copy of the snapshot: any laptop has that."""
+    """Return the restore command that takes over from a run.
+
+    If the snapshot is already staged, the command uses a master's copy, which every laptop can reach.
+    """
     masters = plan.inventory.masters
     host = next((master for master in masters if master.name not in avoid), masters[0])
     snapshot = f"{host.name}:{host.paths.state}/{plan.undoes if plan.is_undo else plan.run}/snapshot.db"
@@ -52,32 +60,39 @@ def take_over(plan: Plan, phase: PhaseName, avoid: Collection[str] = ()) -> Next
     options += without_options(plan)
     options += [word for member in plan.inventory.gone for word in ("--gone", member)]
     options += [word for name in plan.overrides if not plan.is_undo for word in ("--override", name)]
-    if plan.kind == "restore" or plan.inventory.left_out:  # the vendor's agent has had its turn, or needs a majority
+    if plan.kind == "restore" or plan.inventory.left_out:  # an aided restore may just have failed, and needs a majority
         options += ["--strategy", "manual"]
     return suggest_command("restore", *options)
 
 
 def with_way_out(error: OrchestratorError, plan: Plan, phase: PhaseName) -> OrchestratorError:
-    """Return the error with the way out as its next step, for a failure that repeating the run has not fixed."""
+    """Return the error with the way out as its suggested command, for a failure that `resume` cannot fix."""
     command = way_out(plan, phase)
     advice = f"if you cannot remove the cause and `resume`, {meaning_of(command)}"
     return type(error)(with_advice(error.message, advice), command)
 
 
 def steps_are_stuck(plan: Plan, phase: Phase, failed: Sequence[StepEnd]) -> bool:
-    """Decide whether another `resume` is pointless after these steps have failed. A hook is the operator's to judge."""
-    if any(end.answer is Answer.UNKNOWN or isinstance(end.step.act, Hook | LocalHook) for end in failed):
+    """Return whether another `resume` is pointless after these steps have failed.
+
+    The result is False for a failed hook, which only the operator can assess.
+    """
+    if any(result.answer is Answer.UNKNOWN or isinstance(result.step.act, Hook | LocalHook) for result in failed):
         return False
-    is_wrong = any(end.answer is Answer.WRONG for end in failed)
-    hosts = {end.step.host for end in failed}
-    if phase.name is PhaseName.START and all(end.outcome is None for end in failed):
-        is_wrong = True  # what the start requires has changed since the commit
-    return _is_dead_end(plan, phase.name, hosts, is_wrong=is_wrong, is_repeat=any(end.is_repeat for end in failed))
+    is_wrong = any(result.answer is Answer.WRONG for result in failed)
+    hosts = {result.step.host for result in failed}
+    if phase.name is PhaseName.START and all(result.outcome is None for result in failed):
+        is_wrong = True  # a precondition of the start phase has become false since the commit phase
+    return _is_dead_end(
+        plan, phase.name, hosts, is_wrong=is_wrong, is_repeat=any(result.is_repeat for result in failed)
+    )
 
 
 def barrier_is_stuck(plan: Plan, phase: Phase, verdict: ProbeVerdict, earlier: Records) -> bool:
-    """Decide whether another `resume` is pointless after a barrier stayed shut. ``earlier``: markers before the
-    attempt."""
+    """Return whether another `resume` is pointless after a barrier did not open.
+
+    ``earlier`` are the markers that existed before this attempt.
+    """
     if verdict.answer is Answer.UNKNOWN:
         return False
     is_repeat = any(earlier.values()) and all(
@@ -88,25 +103,25 @@ def barrier_is_stuck(plan: Plan, phase: Phase, verdict: ProbeVerdict, earlier: R
 
 
 def _is_dead_end(plan: Plan, phase: PhaseName, failed: Collection[str], *, is_wrong: bool, is_repeat: bool) -> bool:
-    """Decide whether another `resume` is pointless, after hosts that answer have failed in a phase.
+    """Return whether another `resume` is pointless after reachable hosts have failed in a phase.
 
     Args:
         plan: The run's plan.
         phase: The phase that has failed.
         failed: The hosts that have failed.
-        is_wrong: A probe has found a state that waiting cannot change.
-        is_repeat: An earlier attempt has already tried what failed.
+        is_wrong: Whether a probe has found a state that waiting cannot change.
+        is_repeat: Whether an earlier attempt has already tried what failed.
     """
     if plan.kind not in ("restore", "abort", "rollback"):
         return is_wrong or is_repeat
     if phase in (PhaseName.CLAIM, PhaseName.WORKERS, PhaseName.RELEASE):
-        return False  # the cluster is as before, or serves
+        return False  # the cluster is either unchanged or serving
     if is_wrong:
         return True
     if phase is PhaseName.START:  # the barrier has waited for ten minutes, and an undo has no snapshot to start from
         return (is_repeat or plan.is_undo) and 2 * len(failed) >= len(plan.masters)
     if phase is PhaseName.API:  # as long as one API server is ready, the cluster serves
         api = plan.phase(phase)
-        awaited = {look.host for look in api.barrier.looks} if api and api.barrier else set()
+        awaited = {query.host for query in api.barrier.looks} if api and api.barrier else set()
         return is_repeat and awaited <= set(failed)
     return is_repeat

@@ -1,4 +1,4 @@
-"""The plan of an abort: put everything back, before the point of no return."""
+"""The plan of an abort, which undoes a run that has not reached its point of no return."""
 
 from __future__ import annotations
 
@@ -24,68 +24,71 @@ from orchestrator.core.plans.undo.phases import (
 from orchestrator.core.plans.undo.target import Undone
 
 
-def abort(undone: Undone) -> tuple[Phase, ...]:
-    """The phases of an abort. Raises RefusedError after the point of no return; before it all old data is intact."""
-    if undone.begun(PhaseName.START):
-        following = "rollback" if undone.plan.had_quorum else "resume"
-        raise undone.refused("is past its point of no return: it can only be resumed or rolled back", following)
-    undone.refuse_if_it_took_over()
-    refuse_way_back(undone)
-    undone.require_old_data(is_set_aside=False)
-    stopped = undone.begun(PhaseName.STOP) or bool(undone.holds)
+def abort(target: Undone) -> tuple[Phase, ...]:
+    """Return the phases of an abort.
+
+    Raises RefusedError after the point of no return. Before that point, all old data is intact.
+    """
+    if target.begun(PhaseName.START):
+        alternative = "rollback" if target.plan.had_quorum else "resume"
+        raise target.refused("is past its point of no return: it can only be resumed or rolled back", alternative)
+    target.refuse_if_it_took_over()
+    refuse_way_back(target)
+    target.require_old_data(is_set_aside=False)
+    stopped = target.begun(PhaseName.STOP) or bool(target.holds)
     start = (
-        (*volumes_phase(undone, "abort"), _start_again(undone), *api_phase(undone, undone.masters)) if stopped else ()
+        (*volumes_phase(target, "abort"), _restart_phase(target), *api_phase(target, target.masters)) if stopped else ()
     )
-    blocks = undone.hosts_of(StepName.RESOLVE_HOSTS)
+    hosts_with_entries = target.hosts_of(StepName.RESOLVE_HOSTS)
     return (
-        claim_phase(undone, undone.masters),
-        _unschedule(undone),
+        claim_phase(target, target.masters),
+        _revert_phase(target),
         *start,
-        release_phase(undone, blocks, lambda master: unstage(undone, master), held=stopped),
+        release_phase(target, hosts_with_entries, lambda master: unstage(target, master), held=stopped),
     )
 
 
-def _unschedule(undone: Undone) -> Phase:
+def _revert_phase(target: Undone) -> Phase:
     return undo_phase(
         PhaseName.COMMIT,
         "put the old data back in its place, and make sure that etcd starts on nothing else",
-        (step for master in undone.masters for step in _unschedule_steps(undone, master)),
-        requires=all_of(undone.masters, undone.unstarted),
-        barrier=all_of(undone.masters, undone.untouched),
+        (step for master in target.masters for step in _revert_steps(target, master)),
+        requires=all_of(target.masters, target.unstarted),
+        barrier=all_of(target.masters, target.untouched),
     )
 
 
-def _unschedule_steps(undone: Undone, master: Master) -> Iterable[Step]:
-    if undone.plan.strategy == "manual":
-        yield unplace_step(undone, master)
+def _revert_steps(target: Undone, master: Master) -> Iterable[Step]:
+    if target.plan.strategy == "manual":
+        yield unplace_step(target, master)
         return
-    run, title = undone.plan.run, "rename the run's restore.db, if there is one"
-    values = {"member": master.etcd.member_path, "kept": undone.before(master).kept, "undone": run}
+    run, title = target.plan.run, "rename the run's restore.db, if there is one"
+    values = {"member": master.etcd.member_path, "kept": target.before(master).kept, "undone": run}
     scheduled = {"data": master.etcd.data, "schedules": folder_of(master, run, StepName.COMMIT_SCHEDULE)}
     yield script_step(StepName.COMMIT_UNSCHEDULE, master, title, values | scheduled, rerunnable=True)
     yield script_step(StepName.COMMIT_PUTBACK, master, PUT_BACK, values, rerunnable=True)
 
 
-def _start_again(undone: Undone) -> Phase:
-    """Starts etcd on the files that were there before the run. The barrier asks for a quorum only if there was one."""
-    barrier = all_of(undone.masters, undone.running, wait_s=timeouts.PROVEN_WAIT_S)
-    if undone.plan.had_quorum:
-        barrier = undone.equal(undone.masters, old=True)
+def _restart_phase(target: Undone) -> Phase:
+    """Return the phase that starts etcd on its old data. The barrier requires a quorum only if there was one before."""
+    barrier = all_of(target.masters, target.running, wait_s=timeouts.PROVEN_WAIT_S)
+    if target.plan.had_quorum:
+        barrier = target.equal(target.masters, old=True)
     steps = (
         step
-        for master in undone.masters
-        for step in start_steps(undone, master, undone.untouched, hold_of=undone.plan.run)
+        for master in target.masters
+        for step in start_steps(target, master, target.untouched, hold_of=target.plan.run)
     )
     title = "start all masters on their old data"
-    return undo_phase(PhaseName.START, title, steps, order=undone.order, barrier=barrier)
+    return undo_phase(PhaseName.START, title, steps, order=target.order, barrier=barrier)
 
 
-def unstage(undone: Undone, master: Master) -> Iterable[Step]:
-    """Removes the run's snapshot and the files made from it. The safety snapshot stays."""
-    before = undone.before(master)
-    made = [before.snapshot]
-    if undone.plan.strategy == "manual":
-        made += [before.staged, f"{before.staged}.part", before.tool]
-        wal = before.staged_wal  # the tool writes it as `.tmp` first
-        made += [wal, f"{wal}.part", f"{wal}.part.tmp"] if wal else []
-    yield removal_step(undone.plan.run, master, StepName.RELEASE_UNSTAGE, f"remove {before.snapshot}", *made)
+def unstage(target: Undone, master: Master) -> Iterable[Step]:
+    """Yield the step that removes the run's snapshot and the files made from it. The safety snapshot stays."""
+    original = target.before(master)
+    paths = [original.snapshot]
+    if target.plan.strategy == "manual":
+        paths += [original.staged, f"{original.staged}.part", original.tool]
+        wal = original.staged_wal  # the restore tool first writes it with the suffix `.tmp`
+        paths += [wal, f"{wal}.part", f"{wal}.part.tmp"] if wal else []
+    yield removal_step(target.plan.run, master, StepName.RELEASE_UNSTAGE, f"remove {original.snapshot}", *paths)

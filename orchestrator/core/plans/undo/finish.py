@@ -1,4 +1,4 @@
-"""The plan of a finish: delete what a run has left on the hosts."""
+"""The plan of a finish, which deletes what a run has left on the hosts."""
 
 from __future__ import annotations
 
@@ -26,51 +26,54 @@ class NothingLeftError(RefusedError):
     """The run has left nothing that a finish could delete."""
 
 
-def finish(undone: Undone) -> tuple[Phase, ...]:
-    """The phases of a finish: prove the members once more, then delete. Raises RefusedError before the release."""
-    masters = undone.masters
-    # A master that was replaced since the run has no marker of its release, and no claim.
-    if undone.claims or not any(left.released for left in undone.left.values()):
-        raise undone.refused("is still open", "resume")
-    if undone.plan.kind != "join":  # a join does not wait for other masters that are to join
-        _refuse_open(undone)
-    if not any(left.paths for by_host in (undone.left, *undone.others.values()) for left in by_host.values()):
-        raise NothingLeftError(f"run {undone.plan.run} has nothing left to delete", suggest_command("runs"))
-    steps = tuple(step for master in masters for step in (*_removals(undone, master), release_step(master)))
+def finish(target: Undone) -> tuple[Phase, ...]:
+    """Return the phases of a finish, which check once more that the members agree and then delete the leftovers.
+
+    Raises RefusedError if the run has not released its hosts yet.
+    """
+    masters = target.masters
+    # One released master is enough: a master that was replaced after the run has no release marker and no claim.
+    if target.claims or not any(leftovers.released for leftovers in target.left.values()):
+        raise target.refused("is still open", "resume")
+    if target.plan.kind != "join":  # a join can be finished while other masters have yet to join
+        _require_all_rejoined(target)
+    if not any(leftovers.paths for by_host in (target.left, *target.others.values()) for leftovers in by_host.values()):
+        raise NothingLeftError(f"run {target.plan.run} has nothing left to delete", suggest_command("runs"))
+    steps = tuple(step for master in masters for step in (*_removal_steps(target, master), release_step(master)))
     return (
-        claim_phase(undone, masters, takes_over=False),
-        undo_phase(PhaseName.START, "prove again that all members agree", barrier=undone.equal(masters, old=False)),
+        claim_phase(target, masters, takes_over=False),
+        undo_phase(PhaseName.START, "prove again that all members agree", barrier=target.equal(masters, old=False)),
         undo_phase(PhaseName.RELEASE, "delete what the run left, and release the hosts", steps, destructive=True),
     )
 
 
-def _refuse_open(undone: Undone) -> None:
-    """Raises RefusedError until every left-out master is a member of the restored cluster again."""
-    clusters = {master.view.member.live.cluster_id for master in undone.masters if master.view.member.live}
-    for host in undone.inventory.left_out:
-        live = undone.views[host.name].member.live if host.name in undone.views else None
-        if live is None or not live.has_quorum or {live.cluster_id} != clusters:
+def _require_all_rejoined(target: Undone) -> None:
+    """Raise RefusedError unless every left-out master has rejoined the restored cluster."""
+    cluster_ids = {master.view.member.live.cluster_id for master in target.masters if master.view.member.live}
+    for host in target.inventory.left_out:
+        live = target.views[host.name].member.live if host.name in target.views else None
+        if live is None or not live.has_quorum or {live.cluster_id} != cluster_ids:
             raise RefusedError(
                 f"{host.name} was left out, and has not rejoined the restored cluster; let it join, then finish",
                 suggest_command("join", host.name),
             )
 
 
-def _removals(undone: Undone, master: Master) -> Iterable[Step]:
-    """A step for each path that is deleted; its title has the size."""
+def _removal_steps(target: Undone, master: Master) -> Iterable[Step]:
+    """Yield one step for each path to delete, with the path's size in its title."""
     numbers = count(1)
-    for run, by_host in {undone.plan.run: undone.left, **undone.others}.items():
-        left, then = by_host[master.name], replace(master, run=run)
-        is_whole = left.kept == "whole"
-        for path, size_bytes in left.paths:
+    for run, by_host in {target.plan.run: target.left, **target.others}.items():
+        leftovers, in_run = by_host[master.name], replace(master, run=run)
+        is_whole = leftovers.kept == "whole"
+        for path, size_bytes in leftovers.paths:
             title = f"delete {path} ({format_size(size_bytes)})"
-            if is_whole and path == then.kept:
-                name = part_of(StepName.RELEASE_UNKEEP, run) if run in undone.others else StepName.RELEASE_UNKEEP
-                yield _unkeep(name, then, title)
-            elif not (is_whole and path == then.kept_wal):  # the old log goes with the old data
+            if is_whole and path == in_run.kept:
+                name = part_of(StepName.RELEASE_UNKEEP, run) if run in target.others else StepName.RELEASE_UNKEEP
+                yield _delete_old_data_step(name, in_run, title)
+            elif not (is_whole and path == in_run.kept_wal):  # the old WAL is deleted together with the old data
                 yield removal_step(run, master, part_of(StepName.RELEASE_REMOVE, str(next(numbers))), title, path)
 
 
-def _unkeep(name: str, master: Master, title: str) -> Step:
+def _delete_old_data_step(name: str, master: Master, title: str) -> Step:
     values = {"member": master.etcd.member_path, "kept": master.kept, "undone": master.run, "kept_wal": master.kept_wal}
     return script_step(name, master, title, values, timeout_s=timeouts.HASH_S, rerunnable=True)

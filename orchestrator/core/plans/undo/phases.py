@@ -1,8 +1,8 @@
-"""The phases that the undo plans share: abort, rollback, finish, unlock. Pure.
+"""The phases and steps that the plans for abort, rollback, finish and unlock share.
 
-An undo is a run of its own. It takes over the claims of the run that it undoes. That ends the other run for good: its
-late acts are fenced, and it cannot be resumed. What an undo has in common with a restore (stopping, the API servers,
-the workers) is planned by the restore's planner, under the undo's id.
+An undo is a run of its own, and takes over the claims of the run that it undoes. This ends the earlier run permanently:
+its delayed actions are rejected, and it cannot be resumed. The parts that an undo has in common with a restore
+(stopping services, starting API servers, restarting workers) come from the restore's planner, under the undo's run id.
 """
 
 from __future__ import annotations
@@ -27,12 +27,15 @@ from orchestrator.errors import RefusedError, suggest_retry
 PUT_BACK = "put the old data back, if the run has set it aside"
 
 
-def refuse_way_back(undone: Undone) -> None:
-    """Raises RefusedError if a left-out master answers and has data, restored or scheduled to be restored. Together
-    with old data of a cluster with the same id, it would corrupt the cluster."""
-    for host in undone.inventory.left_out:
-        view = undone.views.get(host.name)
-        if view and (view.member.live or view.volume.members_on_disk):
+def refuse_way_back(target: Undone) -> None:
+    """Raise RefusedError if a left-out master is reachable and has etcd data.
+
+    That data may be restored, or scheduled to be restored. If it met old data with the same cluster id, it would
+    corrupt the cluster.
+    """
+    for host in target.inventory.left_out:
+        facts = target.views.get(host.name)
+        if facts and (facts.member.live or facts.volume.members_on_disk):
             raise RefusedError(
                 f"{host.name} was left out, but has etcd data again: it would corrupt the old data of the others; "
                 "power it off, and remove its disk before it starts again",
@@ -43,11 +46,11 @@ def refuse_way_back(undone: Undone) -> None:
 # --- phases -----------------------------------------------------------------------------------------------
 
 
-def claim_phase(undone: Undone, masters: Sequence[Master], *, takes_over: bool = True) -> Phase:
-    """The claim of all masters, in the same order on every laptop."""
+def claim_phase(target: Undone, masters: Sequence[Master], *, takes_over: bool = True) -> Phase:
+    """Return the phase that claims the masters, in the same order on every laptop."""
     ordered = sorted(masters, key=lambda master: master.name)
-    title = f"take over the hosts from run {undone.plan.run}, so that it can do nothing more"
-    values = {"laptop": undone.laptop, "undone": undone.plan.run if takes_over else ""}
+    title = f"take over the hosts from run {target.plan.run}, so that it can do nothing more"
+    values = {"laptop": target.laptop, "undone": target.plan.run if takes_over else ""}
     steps = tuple(
         script_step(StepName.CLAIM_TAKE, master, "claim the host", values, rerunnable=True) for master in ordered
     )
@@ -60,56 +63,63 @@ def claim_phase(undone: Undone, masters: Sequence[Master], *, takes_over: bool =
     )
 
 
-def volumes_phase(undone: Undone, kind: str, held: Probe | None = None) -> tuple[Phase, ...]:
-    """The phase in which a hook or the operator undoes what was done to persistent volumes for the run."""
-    policy = undone.plan.inventory.policies.volumes
-    begun = [master for master in undone.masters if undone.has_begun(StepName.VOLUMES_HOOK, master.name)]
+def volumes_phase(target: Undone, kind: str, held: Probe | None = None) -> tuple[Phase, ...]:
+    """Return the phase in which a hook or the operator reverts the persistent volumes, if the run changed them."""
+    policy = target.plan.inventory.policies.volumes
+    hooked = [master for master in target.masters if target.has_begun(StepName.VOLUMES_HOOK, master.name)]
     title = "put the persistent volumes back to their state before the run"
-    if begun and isinstance(policy, VolumesHook) and policy.undo and undone.plan.snapshot:
-        occasion = Occasion(kind, undone.run, undone.inventory.cluster, undone.plan.snapshot, undone.plan.run)
-        steps = hook_steps(StepName.VOLUMES_UNDO, policy.undo, policy, begun, undone.masters, occasion)
+    if hooked and isinstance(policy, VolumesHook) and policy.undo and target.plan.snapshot:
+        context = Occasion(kind, target.run, target.inventory.cluster, target.plan.snapshot, target.plan.run)
+        steps = hook_steps(StepName.VOLUMES_UNDO, policy.undo, policy, hooked, target.masters, context)
         return (undo_phase(PhaseName.VOLUMES, title, steps, requires=held, note=hook_note(steps)),)
-    if not begun and not undone.pause_answered:
+    if not hooked and not target.pause_answered:
         return ()
-    question = "That run had the persistent volumes put back. Return them to their state before it. Done?"
+    question = "That run restored the persistent volumes. Return them to their state before the run. Done?"
     pause = pause_step(
-        undone.masters[0].name, "wait until the persistent volumes are in their state before the run", question
+        target.masters[0].name, "wait until the persistent volumes are in their state before the run", question
     )
     return (undo_phase(PhaseName.VOLUMES, title, [pause], requires=held),)
 
 
-def api_phase(undone: Undone, masters: Sequence[Master]) -> tuple[Phase, ...]:
-    """Starts the other masters, then the API servers and controllers that do not start with etcd. Waits for those of
-    these masters if they can become ready."""
-    api = ApiStart(undone.distro, undone.run, _withdrawn_by(undone))
-    can_serve = undone.plan.had_quorum or undone.begun(PhaseName.START)
-    awaited: tuple[Master | ApiHost, ...] = (*masters, *undone.api_hosts) if can_serve else ()
+def api_phase(target: Undone, masters: Sequence[Master]) -> tuple[Phase, ...]:
+    """Return the api phase of an undo, or nothing if there is nothing to start or to wait for.
+
+    ``masters`` are already running. The phase starts all other masters, and then the API servers and controllers that d
+    o not start with etcd. If the cluster can serve, it waits for the API servers on ``masters`` and on the API hosts.
+    """
+    api = ApiStart(target.distro, target.run, _manifests_moved_by(target))
+    can_serve = target.plan.had_quorum or target.begun(PhaseName.START)
+    awaited: tuple[Master | ApiHost, ...] = (*masters, *target.api_hosts) if can_serve else ()
     steps: list[Step] = []
-    for machine in undone.machines:
+    for machine in target.machines:
         if isinstance(machine, Master) and machine not in masters:
-            steps += start_steps(undone, machine, undone.returned, phase=PhaseName.API)
+            steps += start_steps(target, machine, target.returned, phase=PhaseName.API)
         steps += api.steps(machine, waits=machine in awaited)
     barrier = api.barrier(awaited)
     if not steps and not barrier:
         return ()
     changes = {"steps": tuple(steps), "barrier": barrier, "destructive": False}
-    return (undone.again()[PhaseName.API].model_copy(update=changes),)
+    return (target.again()[PhaseName.API].model_copy(update=changes),)
 
 
-def _withdrawn_by(undone: Undone) -> str:
-    """The run that has moved the static pods' manifests. A rollback moves them itself."""
-    return undone.run if undone.begun(PhaseName.START) else undone.plan.run
+def _manifests_moved_by(target: Undone) -> str:
+    """Return the id of the run that has moved the static pods' manifests. A rollback moves them itself."""
+    return target.run if target.begun(PhaseName.START) else target.plan.run
 
 
 def start_steps(
-    undone: Undone,
+    target: Undone,
     master: Master,
     ready: Callable[[Master], Script],
     *,
     phase: PhaseName = PhaseName.START,
     hold_of: str = "",
 ) -> Iterable[Step]:
-    """The steps that start one master. ``hold_of`` is the run that set the hold, if it is not the undo itself."""
+    """Yield the steps that start one master.
+
+    ``ready`` builds the query that must pass before the hold is lifted. ``held_by`` is the run that set the hold, or
+    empty if the undo set it.
+    """
     yield script_step(
         StepName(f"{phase}.lift"),
         master,
@@ -122,59 +132,71 @@ def start_steps(
         id=f"{StepName(f'{phase}.services')}/{master.name}",
         host=master.name,
         title="start the services",
-        act=undone.distro.start(master.host, master.view),
+        act=target.distro.start(master.host, master.view),
         rerunnable=True,
     )
-    yield from start_member(start, master, undone.distro.admit(master.host, master.view, _withdrawn_by(undone)))
-    if undone.order is Order.STAGGERED and phase is PhaseName.START:
-        title = "let the next master start once this one answers on its peer port"
+    yield from start_member(start, master, target.distro.admit(master.host, master.view, _manifests_moved_by(target)))
+    if target.order is Order.STAGGERED and phase is PhaseName.START:
+        title = "let the next master start once this one responds on its peer port"
         yield script_step(StepName.START_ANSWERS, master, title, peer_values(master.etcd), rerunnable=True)
 
 
 def release_phase(
-    undone: Undone, blocks: Sequence[str], removals: Callable[[Master], Iterable[Step]], *, held: bool
+    target: Undone, hosts_with_entries: Sequence[str], removals: Callable[[Master], Iterable[Step]], *, held: bool
 ) -> Phase:
-    """Removes the run's lines from hosts files and its drop-ins from units, and releases the hosts."""
-    steps = [step for host in undone.api_hosts if held for step in undone.services.let_go(host)]
-    for master in undone.masters:
-        if master.name in blocks:
+    """Return the phase that cleans up and releases the hosts.
+
+    Args:
+        target: The run that is undone.
+        hosts_with_entries: The masters whose hosts file has entries from that run.
+        removals: A function that returns further cleanup steps for a master.
+        held: Whether the hold's systemd drop-ins must be removed.
+    """
+    steps = [step for host in target.api_hosts if held for step in target.services.let_go(host)]
+    for master in target.masters:
+        if master.name in hosts_with_entries:
             hosts = master.host.paths.hosts
             steps.append(
                 script_step(
                     StepName.RELEASE_HOSTS,
                     master,
                     f"remove the run's lines from {hosts}",
-                    {"hosts": hosts, "undone": undone.plan.run},
+                    {"hosts": hosts, "undone": target.plan.run},
                     rerunnable=True,
                 )
             )
-        steps += undone.services.let_go(master) if held else ()
+        steps += target.services.let_go(master) if held else ()
         steps += [*removals(master), release_step(master)]
-    return undo_phase(PhaseName.RELEASE, "release the hosts", steps, order=release_order(undone.api_hosts))
+    return undo_phase(PhaseName.RELEASE, "release the hosts", steps, order=release_order(target.api_hosts))
 
 
-def unplace_step(undone: Undone, master: Master) -> Step:
-    """Undoes what a manual restore has renamed on a master that it has never started."""
-    before = undone.before(master)
+def unplace_step(target: Undone, master: Master) -> Step:
+    """Return the step that reverses the renames of a manual restore, on a master that the restore never started."""
+    original = target.before(master)
     values = {
         "member": master.etcd.member_path,
-        "kept": before.kept,
-        "undone": undone.plan.run,
-        "staged": before.staged,
+        "kept": original.kept,
+        "undone": target.plan.run,
+        "staged": original.staged,
         "wal": master.etcd.wal_dir,
-        "kept_wal": before.kept_wal,
-        "staged_wal": before.staged_wal,
+        "kept_wal": original.kept_wal,
+        "staged_wal": original.staged_wal,
     }
     return script_step(StepName.COMMIT_UNPLACE, master, PUT_BACK, values, rerunnable=True)
 
 
-def removal_step(maker: str, master: Master, name: str, title: str, *paths: str) -> Step:
-    values: Values = {"undone": maker, "paths": paths}
+def removal_step(owner_run: str, master: Master, name: str, title: str, *paths: str) -> Step:
+    """Return the step that deletes ``paths``, which the run ``owner_run`` created."""
+    values: Values = {"undone": owner_run, "paths": paths}
     return script_step(name, master, title, values, timeout_s=timeouts.HASH_S, rerunnable=True)
 
 
 def release_step(master: Master) -> Step:
-    """Releases a host, under a separate step name: an undo that fails during the claim must not release its hosts."""
+    """Return the step with which an undo releases a host.
+
+    Its name differs from that of a restore's release step, which also runs if the claim phase fails. An undo that fails
+    while claiming must keep its hosts.
+    """
     return script_step(StepName.RELEASE_HOST, master, "release the host", rerunnable=True)
 
 
@@ -189,6 +211,7 @@ def undo_phase(
     destructive: bool = False,
     note: str = "",
 ) -> Phase:
+    """Return a phase of an undo. Unlike ``make_phase``, this takes no defaults from the phases of a restore."""
     return Phase(
         name=name,
         title=title,

@@ -1,4 +1,4 @@
-"""The target of an undo: a run with its plan and what its hosts say about it, and the looks that undo plans share."""
+"""The run that an undo applies to, and the queries and summaries that the undo plans share."""
 
 from __future__ import annotations
 
@@ -28,9 +28,14 @@ from orchestrator.errors import RefusedError, suggest_command, suggest_retry
 
 @dataclass(frozen=True, slots=True)
 class Left:
-    """What a run has left on one master. ``kept`` describes the old data: `whole`, `none` (there was none) or empty
-    (gone). ``paths`` are the paths that `finish` removes, with their bytes. ``is_missing`` says that the old
-    data is neither in its place nor set aside: its disk may not be mounted."""
+    """What a run has left on one master.
+
+    Attributes:
+        kept: The state of the old data: `whole` if it is kept, `none` if there was none, or empty if it is gone.
+        paths: The paths that `finish` deletes, each with its size in bytes.
+        released: Whether the run has released this master.
+        is_missing: Whether the old data is neither in its original location nor set aside. Its disk may be unmounted.
+    """
 
     kept: str = ""
     paths: tuple[tuple[str, int], ...] = ()
@@ -40,9 +45,19 @@ class Left:
 
 @dataclass(frozen=True, slots=True)
 class Undone:
-    """The run of ``plan``, to be undone. ``records``, ``left``, ``claims`` and ``holds`` are what its hosts say, by
-    host. ``run`` is the id of the undo itself, which ``laptop`` makes. ``others`` is what the other runs that a finish
-    cleans up have left, by run and host. ``down`` is what is down because of the run and those that it took over."""
+    """A run that is to be undone or finished, with the state that its hosts report.
+
+    Attributes:
+        plan: The plan of the target run.
+        run: The id of the undo itself.
+        laptop: The name of the machine that runs the undo.
+        records: The markers of the target run's steps, by host.
+        leftovers: What the target run has left, by host.
+        claims: The target run's claims, by host.
+        holds: The run that keeps a host's services down, by host.
+        other_leftovers: What other runs have left that a finish also deletes, by run and host.
+        down: The components that are down because of the target run or the runs that it took over.
+    """
 
     plan: Plan
     inventory: Inventory
@@ -59,10 +74,12 @@ class Undone:
 
     @property
     def masters(self) -> tuple[Master, ...]:
+        """All masters, with the paths of the undo's own run."""
         return masters_of(self.inventory, self.views, self.run)
 
     @property
     def api_hosts(self) -> tuple[ApiHost, ...]:
+        """The hosts that run an API server but no etcd member."""
         return api_hosts_of(self.inventory, self.views)
 
     @property
@@ -72,34 +89,38 @@ class Undone:
 
     @property
     def services(self) -> Services:
+        """The planner for stopping and holding services under the undo's run id."""
         return Services(self.distro, self.run, self.inventory.policies.stop_timeout)
 
     @property
     def with_data(self) -> tuple[Master, ...]:
-        """The masters that had old data."""
+        """The masters that had data before the run."""
         return tuple(master for master in self.masters if self.old_data(master) == "whole")
 
     @property
     def without_data(self) -> tuple[Master, ...]:
+        """The masters that had no data before the run."""
         return tuple(master for master in self.masters if self.old_data(master) == "none")
 
     def old_data(self, master: Master) -> str:
-        """`whole`, `none` if there was none, or empty if it is gone."""
-        left = self.left[master.name]
+        """Return `whole` if the master's old data exists, `none` if it never had any, or empty if the data is gone."""
+        leftovers = self.left[master.name]
         if not self.is_behind(master):
-            return left.kept
-        before, paths = self.before(master), dict(left.paths)
-        is_aside = before.kept in paths  # the step was cut off
+            return leftovers.kept
+        original, paths = self.before(master), dict(leftovers.paths)
+        is_aside = original.kept in paths  # the step that moves the data aside was interrupted after the move
         if is_aside or master.etcd.member_path in master.view.volume.members_on_disk:
             return "whole"
-        has_answered = any(fact.cluster_id for fact in self.plan.facts if fact.host == master.name)
-        is_mounted = before.staged in paths
-        return "none" if is_mounted and not has_answered else ""
+        was_running = any(fact.cluster_id for fact in self.plan.facts if fact.host == master.name)
+        is_mounted = original.staged in paths
+        return "none" if is_mounted and not was_running else ""
 
     def require_old_data(self, *, is_set_aside: bool) -> None:
-        """Raise RefusedError if a master's old data is missing: a plan that is made without its disk has wrong paths.
+        """Raise RefusedError if a master's old data is missing.
 
-        A rollback needs the data where the run has set it aside. An abort also accepts the data in its original place.
+        A plan that is made while the data's disk is unmounted would have wrong paths. With ``is_set_aside``, for a
+        rollback, the data must be where the run moved it. Otherwise, for an abort, it may also be in its original
+        location.
         """
         for master in self.masters:
             if is_set_aside and not self.old_data(master):
@@ -117,17 +138,18 @@ class Undone:
                 )
 
     def is_behind(self, master: Master) -> bool:
-        """Whether the run went on without this master before its old data was kept."""
+        """Return whether the run continued without this master before its old data was set aside."""
         is_kept = self.left[master.name].kept or self.has_begun(StepName.COMMIT_PLACE, master.name)
         return not is_kept and master.name in late_masters(self.plan, self.records)
 
     @property
     def order(self) -> Order:
-        """In which order its masters start."""
+        """The order in which the masters start."""
         return start_order(self.masters)
 
     @property
     def pause_answered(self) -> bool:
+        """Whether the operator has confirmed, during the target run, that the persistent volumes were restored."""
         return any(
             record.step == StepName.VOLUMES_PAUSE and record.state is ActionState.ENDED
             for records in self.records.values()
@@ -135,7 +157,7 @@ class Undone:
         )
 
     def begun(self, phase: PhaseName) -> bool:
-        """Whether any step of that phase has begun on any host."""
+        """Return whether any step of the phase has started on any host."""
         return any(
             phase_of(record.step) is phase and record.state is not ActionState.WAITING
             for records in self.records.values()
@@ -143,20 +165,20 @@ class Undone:
         )
 
     def has_begun(self, step: StepName, host: str) -> bool:
-        """Whether that step has begun on that host."""
+        """Return whether the step has started on the host."""
         records = self.records.get(host, ())
         return any(step_name(record.step) is step and record.state is not ActionState.WAITING for record in records)
 
     def hosts_of(self, name: StepName) -> tuple[str, ...]:
-        """The hosts on which the run's plan has a step of that name."""
+        """Return the hosts on which the target run's plan has a step with this name."""
         return tuple(step.host for phase in self.plan.phases for step in phase.steps if step.name == name)
 
     def before(self, master: Master) -> Master:
-        """The master with the paths of the run that is undone: its folder, its snapshot, its old data."""
+        """Return the master with the paths of the target run instead of the paths of the undo."""
         return Master(master.host, master.view, master.etcd, self.plan.run)
 
     def again(self) -> dict[PhaseName, Phase]:
-        """The phases of the same restore under the undo's id, from stop on."""
+        """Return the target run's restore phases from the stop phase on, replanned under the undo's run id."""
         plan, snapshot = self.plan, self.plan.snapshot
         assert snapshot is not None
         strategy = strategy_of(plan.strategy, snapshot, self.masters, self.distro, self.run, plan.tool, bump=plan.bump)
@@ -164,111 +186,132 @@ class Undone:
         return {phase.name: phase for phase in restore.from_stop()}
 
     def refuse_if_it_took_over(self) -> None:
-        """Raises RefusedError if the run took over from one that had stopped services: they would stay down."""
+        """Raise RefusedError if the target run took over from a run that had stopped services.
+
+        Undoing the target run would leave those services down.
+        """
         if self.plan.kind == "restore" and self.plan.undoes and self.down:
             raise self.refused(f"took over from run {self.plan.undoes}: there is no state to return to", "resume")
 
-    def refused(self, what: str, command: str) -> RefusedError:
-        """The error for an undo that does not fit. ``command`` is the one to use instead."""
+    def refused(self, reason: str, command: str) -> RefusedError:
+        """Return the error for an undo that is not possible, suggesting ``command`` instead."""
         run = self.plan.run
-        return RefusedError(f"run {run} {what}", suggest_command(command, run))
+        return RefusedError(f"run {run} {reason}", suggest_command(command, run))
 
-    # --- looks ----------------------------------------------------------------------------------------
+    # --- queries --------------------------------------------------------------------------------------
 
     def unstarted(self, master: Master) -> Script:
+        """Return the query that checks that the target run has started nothing on the master."""
         values = {"run": self.plan.run, "starts": folder_of(master, self.plan.run, "start.")}
         return look("commit/is_unstarted.sh", values, "that run has started nothing")
 
     def untouched(self, master: Master) -> Script:
+        """Return the query that checks that the old data is in place, and that no restore has replaced it or will."""
         kept = self.before(master).kept
         values = {"state": master.state, "undone": self.plan.run, "member": master.etcd.member_path, "kept": kept}
         if self.plan.strategy == "manual":
-            question = "the old data is in its place, and nothing that the run restored"
+            question = "the old data is in its place, and none of the restored data is"
             return look("commit/is_unplaced.sh", values, question)
         question = "the old data is in its place, and nothing is scheduled for the next start"
         return look("commit/is_untouched.sh", values | {"data": master.etcd.data}, question)
 
     def unchanged(self, master: Master) -> Script:
-        before = self.before(master)
-        where = {"state": master.state, "run": self.plan.run}
-        values = where | {"kept": before.kept, "kept_wal": before.kept_wal}
+        """Return the query that checks that the old data has not changed since it was set aside."""
+        original = self.before(master)
+        run_values = {"state": master.state, "run": self.plan.run}
+        values = run_values | {"kept": original.kept, "kept_wal": original.kept_wal}
         question = "the kept old data is, file by file, what the run kept"
         return look("keep/is_unchanged.sh", values, question, timeouts.HASH_S)
 
     def returned(self, master: Master) -> Script:
+        """Return the query that checks that the rollback has put the old data back."""
         if self.is_behind(master):
             return self.untouched(master)
-        where = {"state": master.state, "run": self.run}
-        values = where | {"data": master.etcd.data, "member": master.etcd.member_path}
+        run_values = {"state": master.state, "run": self.run}
+        values = run_values | {"data": master.etcd.data, "member": master.etcd.member_path}
         return look("commit/is_returned.sh", values, "the old data is back in its place, and nothing is scheduled")
 
     def running(self, master: Master) -> Script:
+        """Return the query that checks that all of the master's installed services are running."""
         units = (unit for unit in units_of(self.distro, master.host) if unit.endswith(".service"))
         present = tuple(unit for unit in units if master.view.machine.units.get(unit, "not-found") != "not-found")
         return look("start/is_running.sh", {"units": present}, "every unit runs")
 
     def equal(self, masters: Sequence[Master], *, old: bool) -> Probe:
-        """Asks whether the members agree. With ``old`` data they must have the cluster id that was seen before the
-        run, if one was."""
-        seen = {fact.cluster_id for fact in self.plan.facts if fact.cluster_id}
-        expect = {"cluster_id": seen.pop()} if old and len(seen) == 1 else {}
+        """Return the probe that checks that the members agree.
+
+        With ``on_old_data``, the members must also have the cluster id from before the run, if that id is known.
+        """
+        old_ids = {fact.cluster_id for fact in self.plan.facts if fact.cluster_id}
+        expect = {"cluster_id": old_ids.pop()} if old and len(old_ids) == 1 else {}
         return equal(masters, expect, serving=not old)
 
 
-def with_member_paths(views: Mapping[str, HostFacts], plan: Plan) -> dict[str, HostFacts]:
-    """The views, with the member folders that the run had found. A look finds none while the data is set aside."""
-    found = dict(views)
-    for fact in plan.facts:
-        view = views[fact.host]
-        if (etcd := view.member.config) and etcd.seeks_member:
-            member = replace(view.member, config=replace(etcd, member_path=fact.member_path))
-            found[fact.host] = replace(view, member=member)
-    return found
+def with_member_paths(facts_by_host: Mapping[str, HostFacts], plan: Plan) -> dict[str, HostFacts]:
+    """Return the hosts' facts, with the member directories that the plan has recorded.
+
+    A member directory cannot be discovered on the host while the data is set aside.
+    """
+    updated = dict(facts_by_host)
+    for planned in plan.facts:
+        facts = facts_by_host[planned.host]
+        if (etcd := facts.member.config) and etcd.seeks_member:
+            member = replace(facts.member, config=replace(etcd, member_path=planned.member_path))
+            updated[planned.host] = replace(facts, member=member)
+    return updated
 
 
-def lost_by_undo(kind: str, undone: Undone) -> tuple[str, ...]:
-    """What the cluster or the operator loses by that kind of undo."""
-    run, restored = undone.plan.run, undone.plan.restored
-    if kind == "finish" and undone.plan.kind == "join":
+def lost_by_undo(kind: str, target: Undone) -> tuple[str, ...]:
+    """Describe what the cluster or the operator loses through this kind of undo."""
+    run, restored = target.plan.run, target.plan.restored
+    if kind == "finish" and target.plan.kind == "join":
         return ("the data of the failed member; the member that replaced it is proven first",)
     if kind == "finish":
-        names = join_names([name for name, left in undone.others.items() if any(it.paths for it in left.values())])
+        names = join_names(
+            [name for name, by_host in target.others.items() if any(leftovers.paths for leftovers in by_host.values())]
+        )
         others = (f"the files and kept data of earlier runs that were undone or replaced: {names}",) if names else ()
-        if undone.plan.is_undo:
+        if target.plan.is_undo:
             return (f"the data that run {run} has set aside", *others)
         return (f"the rollback: without the deleted data, run {run} can no longer be rolled back", *others)
     if kind != "rollback" or restored is None:
         return ()
-    newest = max((view.member.revision for view in undone.views.values()), default=0)
+    newest = max((facts.member.revision for facts in target.views.values()), default=0)
     since = f": {newest - restored.revision} revisions" if newest > restored.revision else ""
     texts = [
         f"everything written since the restore of revision {restored.revision}{since}",
-        _back(undone, newest or restored.revision),
+        _revision_warning(target, newest or restored.revision),
         "not undone: what controllers have done outside etcd since, such as volumes and load balancers",
     ]
-    if empty := join_names([master.name for master in undone.without_data]):
+    if empty := join_names([master.name for master in target.without_data]):
         texts.append(
             f"{empty} had no old data, and gets an empty volume: it is started once the others have a quorum, but "
             "rejoins only with `orchestrator join`"
         )
-    return (*texts, *never_start(undone.inventory, "aided"))  # the old cluster takes its members back
+    return (*texts, *never_start(target.inventory, "aided"))  # the old cluster would accept its old members again
 
 
-def _back(undone: Undone, newest: int) -> str:
-    """A rollback takes etcd's own files back as they were: nothing can bump their revision without a new restore."""
+def _revision_warning(target: Undone, newest: int) -> str:
+    """Return the warning that revisions go back.
+
+    A rollback puts etcd's files back unchanged, and only a new restore could bump their revision.
+    """
     back = f"revisions go back, from {newest} to those of the old data, without a bump"
-    if undone.inventory.policies.workers.restart is Restart.NONE:
-        ended = "this run ends every container on the masters, and by your policy none on the workers"
+    if target.inventory.policies.workers.restart is Restart.NONE:
+        restarts = "this run restarts every container on the masters, and by your policy none on the workers"
     else:
-        ended = "this run ends every container on masters and workers"
-    return f"{back}: {ended}; restart whatever else watches the cluster, or it misses changes"
+        restarts = "this run restarts every container on masters and workers"
+    return f"{back}: {restarts}; restart whatever else watches the cluster, or it misses changes"
 
 
-def seconds(kind: str, undone: Undone) -> Estimate:
-    """The estimate of an undo. It sends and copies nothing; a rollback reads the old data if the restore copied it."""
-    if kind == "rollback" and undone.plan.snapshot:
-        restore = estimate(undone.inventory, undone.plan.snapshot, undone.views, undone.plan.strategy)
+def seconds(kind: str, target: Undone) -> Estimate:
+    """Estimate the duration of an undo.
+
+    An undo uploads and copies nothing. A rollback reads the old data if the restore has copied it.
+    """
+    if kind == "rollback" and target.plan.snapshot:
+        restore = estimate(target.inventory, target.plan.snapshot, target.views, target.plan.strategy)
         total_s = restore.total_s - restore.upload_bytes // UPLINK_BYTES_PER_S
         return Estimate(upload_bytes=0, kept_bytes=0, outage_s=restore.outage_s, total_s=total_s)
-    outage_s = RESTART_S if kind == "abort" and undone.holds else 0
+    outage_s = RESTART_S if kind == "abort" and target.holds else 0
     return Estimate(upload_bytes=0, kept_bytes=0, outage_s=outage_s, total_s=outage_s + RESTART_S)

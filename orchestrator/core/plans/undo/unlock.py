@@ -1,4 +1,4 @@
-"""The plan of an unlock: release the hosts before anything was stopped."""
+"""The plan of an unlock, which releases the hosts of a run that has not stopped anything."""
 
 from __future__ import annotations
 
@@ -18,33 +18,38 @@ from orchestrator.core.plans.undo.target import Undone
 from orchestrator.errors import RefusedError, suggest_command
 
 
-def unlock(undone: Undone) -> tuple[Phase, ...]:
-    """The phases of an unlock: release the masters of a run that has stopped nothing, or only one failed member, which
-    stays down. Raises RefusedError if it has stopped more."""
-    undone.refuse_if_it_took_over()
-    if undone.plan.kind != "join" and (undone.begun(PhaseName.STOP) or undone.holds or undone.down):
-        raise undone.refused("has begun to stop services: resume it, or see `status` for the other ways", "resume")
-    held = tuple(master for master in undone.masters if master.name in undone.claims)
-    if not held:
-        raise RefusedError(f"run {undone.plan.run} holds no master", suggest_command("status", undone.plan.run))
-    steps = tuple(step for master in held for step in (*_unbegin(undone, master), release_step(master)))
-    return (claim_phase(undone, held), undo_phase(PhaseName.RELEASE, "release the hosts", steps))
+def unlock(target: Undone) -> tuple[Phase, ...]:
+    """Return the phases of an unlock.
+
+    A join can be unlocked even after it has stopped its failed member, which then stays down. Raises RefusedError if
+    any other run has started to stop services.
+    """
+    target.refuse_if_it_took_over()
+    if target.plan.kind != "join" and (target.begun(PhaseName.STOP) or target.holds or target.down):
+        raise target.refused("has begun to stop services: resume it, or see `status` for the other ways", "resume")
+    claimed = tuple(master for master in target.masters if master.name in target.claims)
+    if not claimed:
+        raise RefusedError(f"run {target.plan.run} holds no master", suggest_command("status", target.plan.run))
+    steps = tuple(step for master in claimed for step in (*_cleanup_steps(target, master), release_step(master)))
+    return (claim_phase(target, claimed), undo_phase(PhaseName.RELEASE, "release the hosts", steps))
 
 
-def _unbegin(undone: Undone, master: Master) -> Iterable[Step]:
-    """Deletes what the run has prepared on the host: a snapshot contains every Secret."""
-    match undone.plan.kind:
+def _cleanup_steps(target: Undone, master: Master) -> Iterable[Step]:
+    """Yield the steps that delete what the run has staged on the host. A snapshot contains every Secret."""
+    match target.plan.kind:
         case "restore":
-            yield from unstage(undone, master)
+            yield from unstage(target, master)
         case "join":
-            yield from _unjoin(undone, master)
+            yield from _join_cleanup_steps(target, master)
 
 
-def _unjoin(undone: Undone, master: Master) -> Iterable[Step]:
-    """Deletes what a `join` has made outside the data. The old data stays where it was set aside. An incomplete
-    member stays, too: the next run sets it aside."""
-    if master.name in undone.hosts_of(StepName.COMMIT_JOIN):
-        paths = undone.before(master).left_by_join
+def _join_cleanup_steps(target: Undone, master: Master) -> Iterable[Step]:
+    """Yield the step that deletes what a `join` has created outside the data directory.
+
+    The old data stays where it was set aside. Incomplete member data also stays, and the next run sets it aside.
+    """
+    if master.name in target.hosts_of(StepName.COMMIT_JOIN):
+        paths = target.before(master).left_by_join
         yield removal_step(
-            undone.plan.run, master, StepName.RELEASE_UNJOIN, f"delete, if present: {', '.join(paths)}", *paths
+            target.plan.run, master, StepName.RELEASE_UNJOIN, f"delete, if present: {', '.join(paths)}", *paths
         )

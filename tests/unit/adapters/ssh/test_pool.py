@@ -133,7 +133,7 @@ def test_silent_hosts_do_not_delay_others(monkeypatch: pytest.MonkeyPatch) -> No
 
 @pytest.mark.parametrize("sudo", [Sudo.NEVER, Sudo.AUTO], ids=["hosts", "logins that cannot become root"])
 def test_fifty_silent_hosts_are_closed_in_time_of_one(monkeypatch: pytest.MonkeyPatch, sudo: Sudo) -> None:
-    monkeypatch.setattr(ssh_line, "GOODBYE_S", 0.2)
+    monkeypatch.setattr(ssh_line, "SSH_CLOSE_S", 0.2)
     names = NAMES[:50]
     network = network_of(monkeypatch, Network(silent=frozenset(names)))
 
