@@ -1,9 +1,10 @@
-# kubeadm with an external etcd: etcd is a systemd unit, and the control plane runs as static pods. So does kubespray.
+# kubeadm with an external etcd: etcd is a systemd unit, and the control plane runs as static pods.
+# kubespray uses the same layout.
 # kublr.yml explains every key. This file explains only the keys that differ.
 
 format: 1
 cluster: prod-4
-distribution: kubeadm      # finds etcd's manifest or etcd's unit on each host
+distribution: kubeadm      # detects on each host whether etcd is a static pod or a unit
 
 policies:
   volumes: none
@@ -16,14 +17,14 @@ defaults:
 
 masters:                   # every host with an etcd member
   settings:
-    # These are the defaults. Set a key only if a host differs. A host may lack a unit; the run skips it there.
+    # These are the defaults. Set a key only if a host differs. A unit that a host lacks is skipped on that host.
     units:
       etcd: etcd
       kubelet: kubelet
     paths:
       manifests: /etc/kubernetes/manifests
-      # data: /var/lib/etcd                    # looked up in the unit and its environment files
-      # certificates: /etc/ssl/etcd/ssl        # looked up there too
+      # data: /var/lib/etcd                    # default: read from the unit and its environment files
+      # certificates: /etc/ssl/etcd/ssl        # default: read from the same files
   hosts:
     etcd-1: {address: 10.50.0.11}
     etcd-2: {address: 10.50.0.12}

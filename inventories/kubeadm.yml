@@ -21,7 +21,7 @@ masters:
       kubelet: kubelet
     paths:
       manifests: /etc/kubernetes/manifests
-      # data: /var/lib/etcd                    # looked up in etcd's manifest: --data-dir, through its volume
+      # data: /var/lib/etcd                    # default: the host path of --data-dir in etcd's manifest
   hosts:
     cp-1: {address: 10.30.0.11}
     cp-2: {address: 10.30.0.12}

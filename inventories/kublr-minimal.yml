@@ -1,4 +1,4 @@
-# The minimum for a Kublr cluster. kublr.yml, next to it, shows every setting.
+# A minimal inventory for a Kublr cluster. kublr.yml, in the same directory, shows every setting.
 format: 1
 cluster: prod-1
 distribution: kublr
@@ -6,7 +6,7 @@ distribution: kublr
 policies:
   volumes: pause
   workers:
-    restart: reboot   # each machine, without a drain
+    restart: reboot   # reboots each machine, without a drain
 
 masters:
   hosts:

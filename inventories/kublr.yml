@@ -2,8 +2,8 @@
 #
 # For each key, the host's own setting wins, then its group's `settings`, then `defaults`. A key that is not set comes
 # from your ssh_config, or has the default in its comment.
-# Files on your laptop (key, known_hosts, config) may begin with ~ or be relative to the folder of this file.
-# Put no password in this file: the program asks for it when it needs it.
+# Files on your laptop (key, known_hosts, config) may start with ~ or be relative to the directory of this file.
+# Do not put passwords in this file. The orchestrator prompts for a password when it needs one.
 #
 # To let your editor explain and check each key, run `orchestrator schema inventory > inventory.schema.json` and make
 # the first line of this file a comment with `yaml-language-server: $schema=inventory.schema.json`.
@@ -14,37 +14,38 @@ distribution: kublr
 
 policies:
   # A restore of etcd does not change persistent volumes. `none` leaves them as they are. `pause` waits for you while
-  # all masters are down, so that you can put the volumes back. There is no default. A hook is a program that puts
-  # the volumes back:
+  # all masters are down, so that you can restore the volumes. There is no default. Alternatively, name a hook,
+  # which is a program that restores the volumes:
   #   volumes:
-  #     hook: [/opt/storage/put-back, --all]  # program and arguments, no shell; the plan shows them: no secret here
-  #     on: masters                           # on every master as root, all at once; or once, on: laptop
-  #     undo: [/opt/storage/take-back]        # abort and rollback run it; without it they ask you
-  #     timeout_s: 3600                       # after this time the program is ended
-  #     rerunnable: false                     # true: it may run again after it was cut off
+  #     hook: [/opt/storage/put-back, --all]  # runs without a shell; shown in the plan, so include no secrets
+  #     on: masters                           # `masters`: as root on all masters at once; `laptop`: once, locally
+  #     undo: [/opt/storage/take-back]        # run by abort and rollback; if unset, they ask you to undo the hook
+  #     timeout_s: 3600                       # the hook is killed after this many seconds
+  #     rerunnable: false                     # whether the hook may run again after an interruption
   volumes: pause
-  # API servers and controllers end before etcd. One that hangs gets SIGTERM again after this many seconds.
+  # API servers and controllers are stopped before etcd. One that hangs gets SIGTERM again after this many seconds.
   stop_timeout: 3
-  # If one master does not answer while all are started: wait for it, or let the others serve if they are a quorum.
-  late_master: wait        # or quorum; it counts for a manual restore
-  # The run restarts the workers after the restore, because they remember the old etcd's state.
+  # If a master is unreachable during the outage, `wait` waits for it, and `quorum` lets the others serve if they are
+  # a quorum.
+  late_master: wait        # applies only to a manual restore
+  # The run restarts the workers after the restore, because they still cache state from the old etcd.
   workers:
-    batch: 1               # how many at the same time, or a percentage such as 25%
-    restart: reboot        # each machine, without a drain; or pods, services (kubelet), none
-    max_failures: 0        # after more failures than this, no new batch begins
+    batch: 1               # the number of workers to restart at once, or a percentage such as 25%
+    restart: reboot        # reboots each machine, without a drain; also: pods, services (kubelet), none
+    max_failures: 0        # after more failures than this, no new batch starts
     ready_timeout_s: 600   # how long a worker may take until its Node is Ready
-  # A manual restore raises the revision, so that every client that watches lists again: by 1000000000 if the etcd
-  # tools of all masters can do that. Or a number, or off.
+  # A manual restore raises the revision, so that every watching client relists. `auto` raises it by 1000000000 if the
+  # etcd tools of all masters support that. You can also set a number, or `off`.
   bump_revision: auto
-  # A program on your laptop, run when an attempt has ended; ORCHESTRATOR_REPORT is the path of its report:
+  # A program to run on your laptop after each attempt of a run. ORCHESTRATOR_REPORT is the path of the report:
   #   notify: [/opt/tell-the-team]
 
 defaults:
   user: ops                # default: from ssh_config, else your own login name
-  key: ~/.ssh/prod-1       # the keys of your agent are tried too
-  jump: bastion-1          # a host of `bastions` below
-  sudo: auto               # `sudo -n`, and a password if that fails. Also: never, password
-  known_hosts: [prod-1.known_hosts]   # besides your own known_hosts; host keys are always checked
+  key: ~/.ssh/prod-1       # the keys in your ssh-agent are tried too
+  jump: bastion-1          # a host from `bastions` below
+  sudo: auto               # tries `sudo -n`, then prompts for a password; also: never, password
+  known_hosts: [prod-1.known_hosts]   # in addition to your own known_hosts; host keys are always checked
 
 masters:
   settings:
@@ -53,23 +54,23 @@ masters:
       kublr: kublr
       kubelet: kublr-kubelet
       runtime_socket: docker.socket
-      # runtime: docker                        # found on the host; set it if Docker's unit has another name
+      # runtime: docker                        # default: detected on the host; set it if Docker's unit has another name
     paths:
-      state: /var/lib/orchestrator             # the orchestrator's own files; needs room for the snapshot
+      state: /var/lib/orchestrator             # the orchestrator's own files; needs disk space for the snapshot
       kublr: /opt/kublr/bin/kublr
       manifests: /etc/kubernetes/manifests
       hosts: /etc/hosts
-      units: /etc/systemd/system               # systemd's folder for units and drop-ins of the administrator
-      # data: /mnt/master-pd/etcd              # looked up by `kublr validate` and in etcd's manifest
-      # certificates: /etc/kubernetes/pki      # looked up in etcd's manifest
-      # kubeconfig: /etc/kubernetes/admin.conf   # to prove the API servers, too
+      units: /etc/systemd/system               # systemd's directory for the administrator's units and drop-ins
+      # data: /mnt/master-pd/etcd              # default: from `kublr validate` and etcd's manifest
+      # certificates: /etc/kubernetes/pki      # default: from etcd's manifest
+      # kubeconfig: /etc/kubernetes/admin.conf   # used to verify the API servers
   hosts:
     master-1:
       address: 10.20.0.11
     master-2:
       address: 10.20.0.12
       port: 2222           # default: from ssh_config, else 22
-      user: root           # wins over `ops` of the defaults
+      user: root           # overrides `ops` from the defaults
     master-3:
       address: master-3.prod-1.example
       node: ip-10-20-0-13  # its name in Kubernetes, if it is not `master-3`
@@ -78,7 +79,7 @@ masters:
 
 workers:
   settings:
-    sudo: password         # asked for once, for all hosts that have this line
+    sudo: password         # one password prompt for all hosts with this setting
   hosts:
     worker-1: {address: 10.20.0.21}
     worker-2: {address: "fd00:20::22"}

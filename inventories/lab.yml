@@ -1,4 +1,4 @@
-# The lab that `make lab-up` starts. Each master becomes root in another way.
+# The lab that `make lab-up` starts. Each master becomes root in a different way.
 format: 1
 cluster: lab
 distribution: kublr

@@ -1,4 +1,4 @@
-# A cluster with etcd as a systemd unit on hosts of its own, and API servers on other hosts.
+# A cluster with etcd as a systemd unit on dedicated hosts, and API servers on other hosts.
 # kublr.yml explains every key. This file explains only the keys that differ.
 
 format: 1
@@ -16,7 +16,7 @@ defaults:
 
 masters:                   # every host with an etcd member
   settings:
-    # These are the defaults. Set a key only if a host differs. A host may lack a unit; the run skips it there.
+    # These are the defaults. Set a key only if a host differs. A unit that a host lacks is skipped on that host.
     units:
       etcd: etcd
       api_server: kube-apiserver
@@ -24,9 +24,9 @@ masters:                   # every host with an etcd member
       scheduler: kube-scheduler
     paths:
       units: /etc/systemd/system
-      # data: /var/lib/etcd                    # looked up: --data-dir, ETCD_DATA_DIR or the configuration file
-      # certificates: /etc/etcd/pki            # looked up there too
-      # kubeconfig: /etc/kubernetes/admin.conf   # to prove the API servers, too
+      # data: /var/lib/etcd                    # default: from --data-dir, ETCD_DATA_DIR or the configuration file
+      # certificates: /etc/etcd/pki            # default: from the same sources
+      # kubeconfig: /etc/kubernetes/admin.conf   # used to verify the API servers
   hosts:
     etcd-1: {address: 10.40.0.11}
     etcd-2: {address: 10.40.0.12}

@@ -1,4 +1,4 @@
-# Written by `orchestrator init`. Compare it with what you know.
+# Written by `orchestrator init`. Check that it matches your cluster.
 # `orchestrator schema inventory` lists every key.
 {% for sentence in it.left_out %}
 # Left out: {{ sentence|comment }}
@@ -10,17 +10,17 @@ distribution: {{ it.distribution }}{{ '   # etcd is ' ~ it.etcd if it.etcd else 
 
 policies:
   # A restore of etcd does not change persistent volumes. `none` leaves them as they are. `pause` waits for you while
-  # all masters are down, so that you can put them back.
+  # all masters are down, so that you can restore the volumes.
   volumes: none
   workers:
 {% if it.distribution == "kublr" %}
-    restart: reboot   # each machine, without a drain; `pods` restarts kubelet and every container instead
+    restart: reboot   # reboots each machine, without a drain; `pods` restarts kubelet and every container instead
 {% else %}
     restart: services   # restarts kubelet; `reboot` reboots each machine, without a drain
 {% endif %}
 {% if it.login.user or it.login.port or it.key %}
 
-defaults:   # of how to log in; the rest comes from your ssh_config
+defaults:   # SSH login settings; the others come from your ssh_config
 {% if it.login.user %}
   user: {{ it.login.user|yaml }}
 {% endif %}
@@ -33,7 +33,7 @@ defaults:   # of how to log in; the rest comes from your ssh_config
 {% endif %}
 {% for group, hosts in it.groups %}
 
-{{ group }}:{{ {"masters": "   # every host with an etcd member", "api_servers": "   # hosts with an API server and no member"}.get(group, "") }}
+{{ group }}:{{ {"masters": "   # every host with an etcd member", "api_servers": "   # hosts with an API server but no etcd member"}.get(group, "") }}
   hosts:
 {% for host in hosts %}
     {{ host.name|name|yaml }}: {{ host|flow }}

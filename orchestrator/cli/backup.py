@@ -1,4 +1,4 @@
-"""The command `backup`, with `backup schedule` and `backup status` below it."""
+"""The `backup` command and its subcommands."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ def backup(
     inventory: options.Inventory,
     to: Annotated[
         str | None,
-        typer.Option("--to", metavar="PLACE", help="Folder, sftp://USER@HOST/PATH or s3://BUCKET/PREFIX."),
+        typer.Option("--to", metavar=options.PLACE, help="DIR, sftp://USER@HOST/PATH or s3://BUCKET/PREFIX."),
     ] = None,
     all_masters: Annotated[
         bool, typer.Option("--all-masters", help="Compare snapshots of all masters, and keep one.")
@@ -44,14 +44,15 @@ def backup(
     ] = "",
     encrypt_to: options.EncryptTo = None,
     with_secrets: Annotated[
-        bool, typer.Option("--with-secrets", help="Also store the masters' files, with all keys.")
+        bool, typer.Option("--with-secrets", help="Also archive the masters' files, including keys.")
     ] = False,
     host_timeout: options.HostTimeout = "",
     as_json: options.Json = False,
     quiet: options.Quiet = False,
 ) -> None:
-    """Take a snapshot, verify it, and store it elsewhere. Uses the member with the highest revision. The newest
-    good backup is never deleted.
+    """Take a snapshot, verify it, and store it elsewhere.
+
+    The snapshot comes from the member with the highest revision. The newest good backup is never deleted.
 
     Example: orchestrator backup -i cluster.yml --to ~/backups --keep 14
     """
@@ -66,53 +67,58 @@ def backup(
     async def work() -> None:
         if to is None:
             raise UsageError(
-                "name the place for the backup with --to", suggest_external("orchestrator", "backup", "--help")
+                "name the backup's destination with --to", suggest_external("orchestrator", "backup", "--help")
             )
         if with_secrets and not encrypt_to:
-            text = "--with-secrets stores every key of the cluster: name a public key with --encrypt-to"
-            raise UsageError(text, suggest_external("orchestrator", "backup", "--help"))
-        packing = packing_of(compress, encrypt_to or ())
-        store_at = open_store(parse_destination(to), private=bool(encrypt_to))
-        async with store_at as (store, spool), opened(inventory, quiet=quiet) as cluster:
-            made = await take.back_up(
+            message = "--with-secrets stores every key of the cluster: name a public key with --encrypt-to"
+            raise UsageError(message, suggest_external("orchestrator", "backup", "--help"))
+        encoding = packing_of(compress, encrypt_to or ())
+        store_context = open_store(parse_destination(to), private=bool(encrypt_to))
+        async with store_context as (store, spool), opened(inventory, quiet=quiet) as cluster:
+            result = await take.back_up(
                 cluster,
                 store,
                 spool,
                 every=all_masters,
                 most=keep,
                 days=keep_days,
-                packing=packing,
+                packing=encoding,
                 with_secrets=with_secrets,
             )
-        _end(made, as_json=as_json)
+        _print_backup(result, as_json=as_json)
 
     run_command(work, inventory)
 
 
-def _end(made: Backup, *, as_json: bool) -> None:
-    """Print what was stored. Raises UnprovenError if something is missing."""
-    told = (made.path, made.facts, made.removed, made.failed, made.compared, made.secrets)
+def _print_backup(result: Backup, *, as_json: bool) -> None:
+    """Print what was stored.
+
+    Raises UnprovenError if the masters' snapshots are not known to agree, or if the secrets archive lacks a master.
+    """
+    fields = (result.path, result.facts, result.removed, result.failed, result.compared, result.secrets)
     if as_json:
         from orchestrator.core.report.json_output import backup_json
 
-        print_json(backup_json(*told))
+        print_json(backup_json(*fields))
     else:
         from orchestrator.adapters.screen.reporters import stdout
         from orchestrator.adapters.screen.run_tables import print_backup
 
-        print_backup(stdout(), *told)
-    made.require_proven()
+        print_backup(stdout(), *fields)
+    result.require_proven()
 
 
 @commands.command("list")
 def list_backups(
-    place: Annotated[str, typer.Argument(metavar=options.PLACE, help="FOLDER, sftp://..., s3://... or MASTER:FOLDER.")],
+    place: Annotated[str, typer.Argument(metavar=options.PLACE, help="DIR, sftp://..., s3://... or MASTER:DIR.")],
     inventory: options.FileInventory = None,
     host_timeout: options.HostTimeout = "",
     as_json: options.Json = False,
     quiet: options.Quiet = False,
 ) -> None:
-    """List the backups in a folder, the newest first. Shows their cluster, revision and what was checked.
+    """List the backups in a directory, newest first.
+
+    Shows each backup's cluster and revision, and which checks it has passed.
 
     Example: orchestrator backup list ~/backups
     """
@@ -124,15 +130,15 @@ def list_backups(
     from orchestrator.core.report.json_output import backup_list_json
 
     async def work() -> None:
-        where = parse_location(place)
-        if isinstance(where, OnHost):
+        location = parse_location(place)
+        if isinstance(location, OnHost):
             async with opened(inventory, quiet=quiet) as cluster:
-                found = await backups_at(where, cluster)
+                backups = await backups_at(location, cluster)
         else:
-            found = await backups_at(where, None)
+            backups = await backups_at(location, None)
         if as_json:
-            print_json(backup_list_json(place, found))
+            print_json(backup_list_json(place, backups))
         else:
-            print_rows(stdout(), backup_rows(found) or (("no backups here",),))
+            print_rows(stdout(), backup_rows(backups) or (("no backups here",),))
 
     run_command(work, inventory)

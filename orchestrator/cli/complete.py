@@ -1,6 +1,6 @@
-"""Values for the shell's completion: from the program, the inventory and the runs that this laptop knows.
+"""Shell completion for fixed choices, for names from the inventory, and for the runs that this laptop knows.
 
-A completion that fails offers nothing: an error would land in the middle of the line that is being typed.
+A completion that fails offers nothing, because an error message would corrupt the line that is being typed.
 """
 
 from __future__ import annotations
@@ -17,44 +17,44 @@ if TYPE_CHECKING:
 
 VARIABLE = "ORCHESTRATOR_INVENTORY"
 HERE = "orchestrator.yml"
-"""The inventory if neither `-i` nor ``VARIABLE`` names one: a file in the current folder."""
+"""The inventory in the current directory that is used if neither `-i` nor the environment variable names one."""
 Completion = Callable[[Any, str], list[str]]
 
 
-def _offering(find: Callable[[Any], Iterable[str]]) -> Completion:
-    def offer(context: typer.Context, incomplete: str) -> list[str]:
+def _make_completer(list_values: Callable[[Any], Iterable[str]]) -> Completion:
+    def complete(context: typer.Context, incomplete: str) -> list[str]:
         try:
-            return [value for value in find(context) if value.startswith(incomplete)]
-        except Exception:  # noqa: BLE001 - see above
+            return [value for value in list_values(context) if value.startswith(incomplete)]
+        except Exception:  # noqa: BLE001 - see the module's docstring
             return []
 
-    return offer
+    return complete
 
 
 def one_of(*values: str) -> Completion:
-    """Complete one of these values."""
-    return _offering(lambda _: values)
+    """Return a completer that offers these values."""
+    return _make_completer(lambda _: values)
 
 
-def _inventory(context: typer.Context) -> Inventory:
+def _load_inventory(context: typer.Context) -> Inventory:
     from orchestrator.adapters.config.inventory_file import load_inventory
 
     return load_inventory(Path(context.params.get("inventory") or os.environ.get(VARIABLE) or HERE))
 
 
-def _overrides(_: Any) -> Iterable[str]:
+def _list_overrides(_: Any) -> Iterable[str]:
     from orchestrator.core.model.finding import OVERRIDABLE
 
     return OVERRIDABLE
 
 
-def _runs(context: typer.Context) -> Iterable[str]:
+def _list_runs(context: typer.Context) -> Iterable[str]:
     from orchestrator.app.session.ids import cluster_folder
 
-    return sorted((path.name for path in cluster_folder(_inventory(context).cluster).iterdir()), reverse=True)
+    return sorted((path.name for path in cluster_folder(_load_inventory(context).cluster).iterdir()), reverse=True)
 
 
-masters = _offering(lambda context: [host.name for host in _inventory(context).masters])
-cluster = _offering(lambda context: [_inventory(context).cluster])
-overrides = _offering(_overrides)
-runs = _offering(_runs)
+masters = _make_completer(lambda context: [host.name for host in _load_inventory(context).masters])
+cluster = _make_completer(lambda context: [_load_inventory(context).cluster])
+overrides = _make_completer(_list_overrides)
+runs = _make_completer(_list_runs)

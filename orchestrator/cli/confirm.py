@@ -15,11 +15,12 @@ if TYPE_CHECKING:
 
 
 async def confirm_plan(
-    cluster: Cluster, made: Plan, confirm: str | None, verbose: int, rows: tuple[ResourceCost, ...] = ()
+    cluster: Cluster, plan: Plan, confirm: str | None, verbose: int, cost_rows: tuple[ResourceCost, ...] = ()
 ) -> None:
-    """Show the plan, with its steps only if ``verbose``, and every object that ``rows`` name.
+    """Print the plan and ask the operator to confirm it.
 
-    Raises NotConfirmedError unless the cluster's name was given, or is typed on a terminal.
+    The steps are shown only with ``verbose``. Every object in ``cost_rows`` is listed by name.
+    Raises NotConfirmedError unless ``confirm`` is the cluster's name, or the operator types that name on a terminal.
     """
     from orchestrator.adapters.screen.pieces import print_pairs
     from orchestrator.adapters.screen.plan_tables import print_plan
@@ -27,24 +28,25 @@ async def confirm_plan(
     from orchestrator.core.report.plan import lost_lines, reboot_lines
 
     with cluster.reporter.suspended():
-        brief = not verbose and made.kind != "finish"  # whose steps name what they delete
-        print_plan(stderr(), made, verbose=verbose, brief=brief, rows=rows)
-        if confirm is None and (lost := (*lost_lines(made), *reboot_lines(made))):  # the plan may have scrolled away
-            print_pairs(stderr(), lost)
-        await confirm_name(made.inventory.cluster, confirm)
+        brief = not verbose and plan.kind != "finish"  # the steps of a finish list what will be deleted
+        print_plan(stderr(), plan, verbose=verbose, brief=brief, rows=cost_rows)
+        # Repeat the data loss and the reboots above the prompt, because the plan may have scrolled off the screen.
+        if confirm is None and (warnings := (*lost_lines(plan), *reboot_lines(plan))):
+            print_pairs(stderr(), warnings)
+        await confirm_name(plan.inventory.cluster, confirm)
 
 
 async def confirm_name(name: str, confirm: str | None) -> None:
-    """Raises NotConfirmedError unless the cluster's name was given, or is typed on a terminal."""
+    """Require the cluster's name, either in ``confirm`` or typed on a terminal. Raises NotConfirmedError."""
     if confirm is None and sys.stdin.isatty():
-        confirm = await _typed(f"Type the cluster's name to confirm ({name}): ")
+        confirm = await _prompt(f"Type the cluster's name to confirm ({name}): ")
     if confirm is None:
         raise NotConfirmedError("not confirmed: no terminal to ask on", suggest_retry("--confirm", name))
     refuse_other_name(name, confirm)
 
 
-async def _typed(question: str) -> str:
-    """The operator's answer. Raises InterruptedRunError if it is a signal."""
+async def _prompt(question: str) -> str:
+    """Return the line that the operator types. Raises InterruptedRunError if a signal arrives instead."""
     import asyncio
 
     from orchestrator.app.session.terminal import ask
@@ -57,24 +59,27 @@ async def _typed(question: str) -> str:
 
 
 def refuse_other_name(name: str, confirm: str | None) -> None:
-    """Raises NotConfirmedError if ``confirm`` is given, and is not the cluster's name."""
+    """Raise NotConfirmedError if ``confirm`` is given and is not the cluster's name."""
     if confirm not in (None, name):
         raise NotConfirmedError(f"not confirmed: the cluster is {name}, not {confirm!r}")
 
 
 async def confirm_destroyed(cluster: Cluster, left_out: tuple[Host, ...], destroyed: list[str] | None) -> None:
-    """Raises NotConfirmedError unless the operator confirms for each left-out master that its old disk is gone."""
+    """Require confirmation that the old disk of each left-out master is gone.
+
+    The operator names the master with `--destroyed` or types its name on a terminal. Raises NotConfirmedError.
+    """
     from orchestrator.app.session.terminal import ask
 
     for name in (host.name for host in left_out if host.name not in (destroyed or ())):
-        said = ""
+        typed_name = ""
         if sys.stdin.isatty():
             with cluster.reporter.suspended():
-                said = await ask(
-                    f"If {name} ever starts on its old disk, it can join the restored cluster and corrupt it. If it is "
-                    f"destroyed, or that disk is removed for good, type its name ({name}): "
+                typed_name = await ask(
+                    f"If {name} ever starts on its old disk, it can join the restored cluster and corrupt it. If the "
+                    f"host is destroyed, or that disk is permanently removed, type its name ({name}): "
                 )
-        if said != name:
+        if typed_name != name:
             raise NotConfirmedError(
                 f"not confirmed: {name} is left out, but its old disk may still exist",
                 suggest_retry("--destroyed", name),

@@ -1,4 +1,4 @@
-"""The end of a command: two lines and an exit code, even if the terminal is gone."""
+"""Run a command's body, print its result or its error, and exit with the right code, even if the terminal is gone."""
 
 from __future__ import annotations
 
@@ -21,21 +21,21 @@ if TYPE_CHECKING:
 
 
 def run_alone(work: Callable[[], None]) -> None:
-    """Like `run_command`, for a command that asks no host."""
+    """Run the synchronous body of a command, and handle errors and interruptions like `run_command`."""
     try:
-        with _like_ctrl_c():
+        with _treat_signals_as_ctrl_c():
             work()
     except (KeyboardInterrupt, InterruptedRunError) as error:
         from orchestrator.engine.stop import interruption
 
-        what = error.message if isinstance(error, InterruptedRunError) else "interrupted"
-        fail(interruption(what), None)
+        message = error.message if isinstance(error, InterruptedRunError) else "interrupted"
+        fail(interruption(message), None)
     except OrchestratorError as error:
         fail(error, None)
 
 
 @contextmanager
-def _like_ctrl_c() -> Iterator[None]:
+def _treat_signals_as_ctrl_c() -> Iterator[None]:
     """Treat SIGTERM and SIGHUP like Ctrl-C, so that the command cleans up. The first signal sets the exit code."""
     from orchestrator.engine.stop import record_signal
 
@@ -46,10 +46,14 @@ def _like_ctrl_c() -> Iterator[None]:
         if is_first:
             is_first = False
             record_signal(number)
-        of_ctrl_c = signal.getsignal(signal.SIGINT)  # asyncio has its own, and a job in the background has none
-        (of_ctrl_c if callable(of_ctrl_c) else signal.default_int_handler)(signal.SIGINT, frame)
+        # asyncio installs its own SIGINT handler, and a background job has none.
+        sigint_handler = signal.getsignal(signal.SIGINT)
+        if not callable(sigint_handler):
+            sigint_handler = signal.default_int_handler
+        sigint_handler(signal.SIGINT, frame)
 
-    numbers = [it for it in (signal.SIGTERM, signal.SIGHUP) if signal.getsignal(it) == signal.SIG_DFL]  # see nohup
+    # A signal that is ignored, as under nohup, stays ignored.
+    numbers = [number for number in (signal.SIGTERM, signal.SIGHUP) if signal.getsignal(number) == signal.SIG_DFL]
     for number in numbers:
         signal.signal(number, handle)
     try:
@@ -60,7 +64,10 @@ def _like_ctrl_c() -> Iterator[None]:
 
 
 def run_command(work: Callable[[], Coroutine[Any, Any, None]], inventory: Path | None = None) -> None:
-    """Run one command, and turn an error into two lines and an exit code."""
+    """Run the asynchronous body of a command. On an error, print it with the next step and exit with its code.
+
+    ``inventory`` is the path to use in the suggested next command.
+    """
     import asyncio
 
     try:
@@ -70,35 +77,35 @@ def run_command(work: Callable[[], Coroutine[Any, Any, None]], inventory: Path |
     except (KeyboardInterrupt, asyncio.CancelledError):
         from orchestrator.engine.stop import interrupted_a_run, interruption
 
-        what, following = "interrupted", suggest_retry()
+        message, next_step = "interrupted", suggest_retry()
         if interrupted_a_run():
-            what, following = (
+            message, next_step = (
                 "aborted; steps already running on hosts will finish on their own",
                 suggest_command("resume"),
             )
-        fail(interruption(what, following), inventory)
+        fail(interruption(message, next_step), inventory)
 
 
-_answered = False
-"""Whether this command has printed its document."""
+_json_printed = False
+"""Whether this command has printed its JSON document."""
 
 
 def print_json(document: Document) -> None:
-    """Print the command's only document on standard output. `schema` has the schema of each kind."""
-    global _answered
-    _answered = True
+    """Print the command's single JSON document on standard output. `orchestrator schema` describes each kind."""
+    global _json_printed
+    _json_printed = True
     print(json.dumps(document.model_dump(mode="json"), indent=2, sort_keys=True), flush=True)
 
 
 def warn(text: str) -> None:
-    """Say what is missing in the command's output. `--quiet` hides only progress, so it shows this."""
+    """Print a warning that the command's output is incomplete. `--quiet` does not hide it."""
     from orchestrator.core.text import printable
 
     print(f"warning: {printable(text)}", file=sys.stderr, flush=True)
 
 
-def print_dry_run(plan: Plan, following: NextStep, inventory: Path, as_json: bool, verbose: int) -> None:
-    """Print a plan, and the command that carries it out."""
+def print_dry_run(plan: Plan, next_step: NextStep, inventory: Path, as_json: bool, verbose: int) -> None:
+    """Print a plan and the command that would run it."""
     from orchestrator.adapters.screen.plan_tables import print_plan
     from orchestrator.adapters.screen.reporters import stdout
     from orchestrator.core.report.json_output import plan_json
@@ -106,23 +113,23 @@ def print_dry_run(plan: Plan, following: NextStep, inventory: Path, as_json: boo
     if as_json:
         print_json(plan_json(plan))
     else:
-        print_plan(stdout(), plan, verbose=verbose, next_step=following.line(str(inventory)))
+        print_plan(stdout(), plan, verbose=verbose, next_step=next_step.line(str(inventory)))
 
 
-def print_ended(ended: CompletedRun, inventory: Path, *, as_json: bool) -> None:
-    """Print the result. Then raises the error that keeps the run open, if there is one."""
+def print_ended(completed: CompletedRun, inventory: Path, *, as_json: bool) -> None:
+    """Print the result of a run, and then raise the error that keeps the run open, if there is one."""
     from orchestrator.adapters.screen.reporters import stderr
 
     try:
-        _print_result(ended, inventory, as_json=as_json)
-    except OSError as error:  # the run has ended as it has, whoever can read of it
+        _print_result(completed, inventory, as_json=as_json)
+    except OSError as error:  # a failure to print must not change the run's exit code
         with suppress(OSError):
             stderr().print(f"cannot write the report: {error.strerror}", soft_wrap=True)
-    if ended.error:
-        raise ended.error
+    if completed.error:
+        raise completed.error
 
 
-def _print_result(ended: CompletedRun, inventory: Path, *, as_json: bool) -> None:
+def _print_result(completed: CompletedRun, inventory: Path, *, as_json: bool) -> None:
     from orchestrator.adapters.screen.reporters import stdout
     from orchestrator.adapters.screen.run_tables import print_evidence, print_result
     from orchestrator.core.backups.locations import IDENTITY
@@ -130,40 +137,44 @@ def _print_result(ended: CompletedRun, inventory: Path, *, as_json: bool) -> Non
     if as_json:
         from orchestrator.core.report.json_output import result_json
 
-        known = (ended.plan, ended.result, ended.total_s, ended.evidence, ended.served)
-        print_json(result_json(*known, page=str(ended.report or "")))
+        fields = (completed.plan, completed.result, completed.total_s, completed.evidence, completed.served)
+        print_json(result_json(*fields, page=str(completed.report or "")))
     else:
-        if ended.evidence and ended.plan.restored:
-            print_evidence(stdout(), ended.plan.restored, ended.evidence)
-        told = (ended.plan, ended.result, ended.total_s, inventory, ended.served, ended.report)
-        print_result(stdout(), *told, identity=os.environ.get(IDENTITY, ""))
+        if completed.evidence and completed.plan.restored:
+            print_evidence(stdout(), completed.plan.restored, completed.evidence)
+        summary = (completed.plan, completed.result, completed.total_s, inventory, completed.served, completed.report)
+        print_result(stdout(), *summary, identity=os.environ.get(IDENTITY, ""))
 
 
 def fail(error: OrchestratorError, inventory: Path | None) -> NoReturn:
-    """Print the error and the next command; with `--json`, also as the command's document. Raises SystemExit."""
+    """Print the error and the suggested next command, and raise SystemExit with the error's exit code.
+
+    With `--json`, the error is also printed as a JSON document, unless the command has already printed one.
+    """
     from orchestrator.adapters.screen.check_tables import print_error
     from orchestrator.adapters.screen.reporters import stderr
 
-    following = error.next_step.line(str(inventory or ""), sys.argv[1:]) if error.next_step else ""
+    next_step = error.next_step.line(str(inventory or ""), sys.argv[1:]) if error.next_step else ""
     log = _log_failure("%s (exit %s)", error.message, error.exit_code)
     with suppress(OSError):  # the terminal is gone
-        print_error(stderr(), error, following, log)
-    if "--json" in sys.argv[1:] and not _answered:  # asked here, for a command with a wrong option never begins
+        print_error(stderr(), error, next_step, log)
+    # Look at sys.argv, because a command with an invalid option fails before `--json` is parsed.
+    if "--json" in sys.argv[1:] and not _json_printed:
         from orchestrator.core.report.json_output import error_json
 
         with suppress(OSError):
-            print_json(error_json(error, following, log))
+            print_json(error_json(error, next_step, log))
     raise SystemExit(error.exit_code) from error
 
 
 def note_crash() -> None:
-    """Write the exception that is being handled to the debug log, and name the log."""
+    """Write the exception that is being handled to the debug log, and print the log's path."""
     if log := _log_failure("unexpected error"):
         print(f"log: {log}", file=sys.stderr)
 
 
 def _log_failure(message: str, *values: object) -> str:
-    """Log a failure with its traceback, and return the path of the log; empty without one."""
+    """Log a failure with its traceback. Return the log's path, or an empty string if there is no log."""
     import logging
 
     from orchestrator.adapters.debug_log import log_path

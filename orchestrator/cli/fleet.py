@@ -1,4 +1,4 @@
-"""The command `fleet`."""
+"""The `fleet` command, which runs one action on many clusters."""
 
 from __future__ import annotations
 
@@ -34,17 +34,17 @@ def fleet(
         list[str] | None, typer.Option("--label", metavar="KEY=VALUE", help="Only clusters with this label.")
     ] = None,
     shard: Annotated[
-        str, typer.Option("--shard", metavar="I/N", help="Every N-th cluster only, from I on (0 to N-1).")
+        str, typer.Option("--shard", metavar="I/N", help="Only shard I of N shards, counted from 0.")
     ] = "",
-    jobs: Annotated[int | None, typer.Option("--jobs", metavar="N", min=1, help="Clusters at the same time.")] = None,
+    jobs: Annotated[int | None, typer.Option("--jobs", metavar="N", min=1, help="Clusters to process at once.")] = None,
     time_limit: Annotated[
-        str | None, typer.Option("--time-limit", metavar="PERIOD", help="Longest time for a cluster; default: 1h.")
+        str | None, typer.Option("--time-limit", metavar="PERIOD", help="Time limit per cluster; default: 1h.")
     ] = None,
     etcd: Annotated[
-        Path | None, typer.Option("--etcd", metavar="FOLDER", help="Folder with etcd and etcdutl, to rehearse.")
+        Path | None, typer.Option("--etcd", metavar="DIR", help="Directory with etcd and etcdutl, for rehearse.")
     ] = None,
     scheduler: Annotated[
-        str, typer.Option("--scheduler", metavar="tls://HOST:PORT", help="Let Dask workers do it, on other machines.")
+        str, typer.Option("--scheduler", metavar="tls://HOST:PORT", help="Run on the workers of this Dask scheduler.")
     ] = "",
     identity: options.Identity = None,
     junit: Annotated[Path | None, typer.Option("--junit", metavar="FILE", help="Write JUnit XML, for CI.")] = None,
@@ -52,7 +52,9 @@ def fleet(
     as_json: options.Json = False,
     quiet: options.Quiet = False,
 ) -> None:
-    """Check or back up many clusters. Also verifies and rehearses backups. Prints a line for each; never restores.
+    """Check or back up many clusters.
+
+    Can also verify and rehearse their backups. Prints one line per cluster, and never restores.
 
     Example: orchestrator fleet verify fleet.yml --label stage=prod
     """
@@ -69,36 +71,36 @@ def fleet(
         from orchestrator.core.timeouts import CLUSTER_S
 
         if scheduler and identity:
-            raise UsageError("--identity stays on this machine: set ORCHESTRATOR_IDENTITY_FILE for the workers")
-        wanted = cast("FleetAction", action)
-        clusters = choose_clusters(load_fleet(file), _labels(label or ()), shard)
+            raise UsageError("--identity is not sent to Dask workers: set ORCHESTRATOR_IDENTITY_FILE on them")
+        fleet_action = cast("FleetAction", action)
+        clusters = choose_clusters(load_fleet(file), _parse_labels(label or ()), shard)
         limit_s = parse_seconds(time_limit) if time_limit else CLUSTER_S
-        tasks = dispatch.tasks_of(wanted, clusters, etcd, file.parent if scheduler else None)
-        place = dispatch.dask_workers(scheduler) if scheduler else dispatch.local_processes(wanted)
-        most = jobs or (len(tasks) if scheduler else dispatch.jobs_for(wanted))
+        tasks = dispatch.tasks_of(fleet_action, clusters, etcd, file.parent if scheduler else None)
+        executor = dispatch.dask_workers(scheduler) if scheduler else dispatch.local_processes(fleet_action)
+        max_jobs = jobs or (len(tasks) if scheduler else dispatch.jobs_for(fleet_action))
         with make_reporter(quiet=quiet) as reporter:
-            results = asyncio.run(dispatch.run_tasks(tasks, place, most, limit_s, reporter))
-        _print(wanted, worst_last(results), junit, as_json=as_json)
+            results = asyncio.run(dispatch.run_tasks(tasks, executor, max_jobs, limit_s, reporter))
+        _print_results(fleet_action, worst_last(results), junit, as_json=as_json)
         if error := dispatch.error_of(results):
             raise error
 
     run_alone(work)
 
 
-def _labels(words: Sequence[str]) -> dict[str, str]:
-    """Raises UsageError."""
-    found: dict[str, str] = {}
-    for word in words:
-        key, mark, value = word.partition("=")
-        if not mark:
-            raise UsageError(f"invalid label {word!r} (expected for example stage=prod)")
-        if found.setdefault(key, value) != value:
-            raise UsageError(f"no cluster has both {key}={found[key]} and {word}: type the command once for each")
-    return found
+def _parse_labels(arguments: Sequence[str]) -> dict[str, str]:
+    """Parse the `KEY=VALUE` arguments of `--label`. Raises UsageError."""
+    labels: dict[str, str] = {}
+    for argument in arguments:
+        key, separator, value = argument.partition("=")
+        if not separator:
+            raise UsageError(f"invalid label {argument!r} (expected for example stage=prod)")
+        if labels.setdefault(key, value) != value:
+            raise UsageError(f"no cluster has both {key}={labels[key]} and {argument}: run the command once for each")
+    return labels
 
 
-def _print(action: FleetAction, results: Sequence[ClusterResult], junit: Path | None, *, as_json: bool) -> None:
-    """Print the table or the document, and write the file for CI. Raises OrchestratorError."""
+def _print_results(action: FleetAction, results: Sequence[ClusterResult], junit: Path | None, *, as_json: bool) -> None:
+    """Print the results as a table or as JSON, and write the JUnit file if one is named. Raises OrchestratorError."""
     from orchestrator.core.report.fleet import FleetDocument, fleet_footer, fleet_rows, junit_xml
 
     if as_json:

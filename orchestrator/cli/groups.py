@@ -25,30 +25,30 @@ MODULES = {
     "snapshot": ("snapshot",),
     "backup": ("backup",),
 }
-"""The commands by the module of this package that defines them, in a Typer app named `commands`."""
+"""The command names, keyed by the module that defines them. Each module has a Typer app named `commands`."""
 GROUPS = {
-    "Begin": ("init", "check", "plan"),
+    "Get started": ("init", "check", "plan"),
     "Restore": ("restore", "apply", "status", "resume", "restart-workers"),
-    "Go back, clean up": ("abort", "rollback", "finish", "unlock"),
-    "One member, no backup": ("join", "reinit", "salvage", "put-back"),
-    "One namespace": ("recover",),
+    "Undo and clean up": ("abort", "rollback", "finish", "unlock"),
+    "Repair without a snapshot": ("join", "reinit", "salvage", "put-back"),
+    "Recover objects": ("recover",),
     "Backups and snapshots": ("backup", "rehearse", "snapshot"),
     "Many clusters": ("fleet",),
-    "Look back": ("runs", "report", "schema", "version"),
+    "History and reference": ("runs", "report", "schema", "version"),
 }
-"""The commands by heading."""
+"""The command names, keyed by their heading in `--help`."""
 _READ_ONLY = {
     "orchestrator": ("check", "init", "plan", "rehearse", "report", "runs", "schema", "snapshot", "status", "version"),
     "orchestrator backup": ("list", "status"),
     "orchestrator snapshot": ("diff", "get", "inspect", "ls", "status", "verify"),
 }
 """The commands that change no cluster, by group. Only these are suggested for a mistyped name."""
-_WHOLE_SENTENCE = 200
-"""With this limit, a long summary wraps instead of being cut."""
+_MAX_SUMMARY_LENGTH = 200
+"""High enough that Typer wraps a long summary instead of truncating it."""
 
 
 class CommandGroup(TyperGroup):
-    """A group that never cuts a command's summary, and never suggests a command that changes a cluster."""
+    """A group that never truncates a command's summary, and never suggests a command that changes a cluster."""
 
     def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
         """Treat a missing command as a request for help, which exits 0, instead of as a usage error."""
@@ -64,9 +64,11 @@ class CommandGroup(TyperGroup):
         return super().resolve_command(ctx, args)
 
     def format_commands(self, ctx: Any, formatter: Any) -> None:
-        """List the commands with their whole summaries."""
+        """List the commands with their full summaries."""
         with formatter.section("Commands"):
-            formatter.write_dl([(name, sub.get_short_help_str(_WHOLE_SENTENCE)) for name, sub in self.commands.items()])
+            formatter.write_dl(
+                [(name, sub.get_short_help_str(_MAX_SUMMARY_LENGTH)) for name, sub in self.commands.items()]
+            )
 
 
 class LazyGroup(CommandGroup):
@@ -111,7 +113,7 @@ class LazyGroup(CommandGroup):
             for name in (name for name in members if name in names):
                 command = self.get_command(ctx, name)
                 assert command is not None
-                rows.append((name.ljust(width), command.get_short_help_str(_WHOLE_SENTENCE)))
+                rows.append((name.ljust(width), command.get_short_help_str(_MAX_SUMMARY_LENGTH)))
             if rows:
                 with formatter.section(heading):
                     formatter.write_dl(rows)

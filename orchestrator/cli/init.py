@@ -1,4 +1,4 @@
-"""The command `init`."""
+"""The `init` command, which writes the first inventory of a cluster."""
 
 from __future__ import annotations
 
@@ -23,34 +23,37 @@ commands = typer.Typer()
 @commands.command()
 def init(
     master: Annotated[
-        str | None, typer.Argument(metavar="[USER@]HOST[:PORT]", help="Any master that answers.", show_default=False)
+        str | None, typer.Argument(metavar="[USER@]HOST[:PORT]", help="Any reachable master.", show_default=False)
     ] = None,
     out: Annotated[Path, typer.Option("-o", "--out", metavar=options.FILE, help="Inventory to create.")] = Path(
         complete.HERE
     ),
     described: Annotated[
         Path | None,
-        typer.Option("--from", metavar=options.FILE, help="Ansible's inventory, kubeconfig, Terraform output."),
+        typer.Option("--from", metavar=options.FILE, help="Ansible inventory, kubeconfig or Terraform output."),
     ] = None,
     name: Annotated[
-        str, typer.Option("--name", metavar="CLUSTER", help="Name of the cluster; default: from its masters' names.")
+        str, typer.Option("--name", metavar="CLUSTER", help="Cluster name; default: from the masters' names.")
     ] = "",
     distribution: Annotated[
         str, typer.Option("--distribution", metavar="NAME", help="With --from: kubeadm, kublr or systemd.")
     ] = "",
     key: Annotated[
-        Path | None, typer.Option("--key", metavar=options.FILE, help="Private key; default: as ssh finds it.")
+        Path | None,
+        typer.Option("--key", metavar=options.FILE, help="Private SSH key; default: the one ssh would use."),
     ] = None,
     snapshot: Annotated[
         str | None,
-        typer.Option("--snapshot", metavar=options.PLACE, help="A backup that names the hosts, if etcd is down."),
+        typer.Option("--snapshot", metavar=options.PLACE, help="Backup to read the hosts from, if etcd is down."),
     ] = None,
     identity: options.Identity = None,
     host_timeout: options.HostTimeout = "",
     as_json: options.Json = False,
     quiet: options.Quiet = False,
 ) -> None:
-    """Write an inventory: ask one master for its cluster. Changes nothing on any host.
+    """Discover a cluster from one master and write its inventory.
+
+    Changes nothing on any host.
 
     Example: orchestrator init ops@10.0.0.11
     """
@@ -61,54 +64,55 @@ def init(
         from orchestrator.core.inventory.login import parse_login
 
         if out.exists():
-            raise UsageError(f"{out} exists already: choose another name with -o")
+            raise UsageError(f"{out} already exists: choose another name with -o")
         converted = await read_described(described, name) if described else None
-        from orchestrator.app.init import from_master as finding
+        from orchestrator.app.init import from_master
 
-        finding.check_distribution(distribution)
-        path = str(key.expanduser().absolute()) if key else ""
+        from_master.check_distribution(distribution)
+        key_path = str(key.expanduser().absolute()) if key else ""
         if converted:
-            found = finding.Found(converted[0], unknown=converted[1])
+            discovery = from_master.Found(converted[0], unknown=converted[1])
         elif master is None:
-            raise UsageError("name a master, or with --from a file that names the hosts")
+            raise UsageError("name a master, or use --from with a file that lists the hosts")
         elif distribution:
             raise UsageError("--distribution needs --from: a master reports its own distribution")
         else:
             login = parse_login(master)
             with make_reporter(quiet=quiet) as reporter:
-                backup = await finding.read_backup(snapshot, reporter) if snapshot else None
-                found = await finding.find_cluster(login, path, name, backup, _confirm, reporter)
-        draft = finding.with_choices(found.draft, out, name=name, distribution=distribution, key=path)
-        _finish(replace(found, draft=draft), out, as_json=as_json)
+                backup = await from_master.read_backup(snapshot, reporter) if snapshot else None
+                discovery = await from_master.find_cluster(login, key_path, name, backup, _confirm_host_keys, reporter)
+        draft = from_master.with_choices(discovery.draft, out, name=name, distribution=distribution, key=key_path)
+        _write_inventory(replace(discovery, draft=draft), out, as_json=as_json)
 
-    run_command(work)  # the inventory is not there yet: no next step can name it
+    run_command(work)  # the inventory does not exist yet, so a suggested command cannot name it
 
 
-async def _confirm(keys: Mapping[str, str]) -> bool:
-    """Ask the operator whether these host keys are right."""
+async def _confirm_host_keys(keys: Mapping[str, str]) -> bool:
+    """Ask the operator whether to trust these host key fingerprints. Without a terminal, return False."""
     from orchestrator.app.session.terminal import ask
 
     if not sys.stdin.isatty():
         return False
     lines = "\n".join(f"  {host}  {fingerprint}" for host, fingerprint in keys.items())
-    said = await ask(
+    reply = await ask(
         f"These host keys are new:\n{lines}\nCompare them with the output of "
         "`ssh-keygen -lf /etc/ssh/ssh_host_ed25519_key.pub` on the hosts' consoles.\n"
-        "Type yes to trust them; the inventory will name them: "
+        "Type yes to trust them and record them in the inventory: "
     )
-    return said == "yes"
+    return reply == "yes"
 
 
-def _finish(found: Found, out: Path, *, as_json: bool) -> None:
+def _write_inventory(discovery: Found, out: Path, *, as_json: bool) -> None:
+    """Write the inventory file, and print what was discovered."""
     from orchestrator.adapters.screen.pieces import print_pairs
     from orchestrator.adapters.screen.reporters import stdout
     from orchestrator.app.init.from_master import write
     from orchestrator.core.report.found import found_json, found_lines
 
-    write(found.draft, out)
-    told = (str(out), found.draft, found.silent, found.unknown)
+    write(discovery.draft, out)
+    fields = (str(out), discovery.draft, discovery.silent, discovery.unknown)
     if as_json:
-        print_json(found_json(*told))
+        print_json(found_json(*fields))
     else:
-        following = suggest_command("check").line(str(out))
-        print_pairs(stdout(), (*found_lines(*told), ("next", following)))
+        next_command = suggest_command("check").line(str(out))
+        print_pairs(stdout(), (*found_lines(*fields), ("next", next_command)))

@@ -1,6 +1,6 @@
-"""The command line: arguments -> one call into `app` -> print -> exit code.
+"""The entry point and the root of the command tree.
 
-Heavy imports are in the commands, so that `--help` answers at once. `cli.exit` turns our errors into exit codes.
+Commands import heavy modules inside their bodies, so that `--help` is fast. `cli.exit` turns errors into exit codes.
 """
 
 from __future__ import annotations
@@ -19,16 +19,16 @@ import typer
 from orchestrator.cli.exit import fail, leave, note_crash
 from orchestrator.cli.groups import LazyGroup
 from orchestrator.cli.repeated import repeated_option
-from orchestrator.cli.streams import secure_streams
+from orchestrator.cli.streams import prepare_streams
 from orchestrator.errors import InterruptedRunError, OrchestratorError, UsageError, suggest_external, suggest_retry
 
 app = typer.Typer(
     name="orchestrator",
     help="Restore etcd on every master of a Kubernetes cluster from one snapshot.\n\n"
-    "Begin with `orchestrator init ops@10.0.0.11`, then `orchestrator check`. They change nothing on any host.",
+    "Start with `orchestrator init ops@10.0.0.11`, then `orchestrator check`. They change nothing on any host.",
     no_args_is_help=True,
     pretty_exceptions_enable=False,
-    rich_markup_mode=None,  # rich's own help takes twice as long to import as all else together
+    rich_markup_mode=None,  # importing rich's help formatter takes twice as long as all other imports together
     context_settings={"max_content_width": 120, "help_option_names": ["-h", "--help"]},
     add_completion=True,
     suggest_commands=False,  # `CommandGroup` suggests only commands that change nothing
@@ -36,8 +36,8 @@ app = typer.Typer(
 )
 
 
-def _version(wanted: bool) -> None:
-    if wanted:
+def _print_version(is_requested: bool) -> None:
+    if is_requested:
         from orchestrator.cli.version import show_version
 
         show_version()
@@ -47,10 +47,11 @@ def _version(wanted: bool) -> None:
 @app.callback()
 def program_options(
     version: Annotated[
-        bool, typer.Option("--version", callback=_version, is_eager=True, help="Show the versions for a bug report.")
+        bool,
+        typer.Option("--version", callback=_print_version, is_eager=True, help="Show the versions for a bug report."),
     ] = False,
 ) -> None:
-    """Options of the program itself."""
+    """Declare the options that precede a command, such as `--version`."""
 
 
 def load_all_commands() -> Any:
@@ -62,10 +63,13 @@ def load_all_commands() -> Any:
 
 
 def main() -> None:
-    """The entry point. Typer's own exit code for wrong usage is 2; ours is 64, so that 2 keeps its one meaning."""
-    secure_streams()
+    """Run the command line and exit.
+
+    Wrong usage exits with 64 instead of Typer's 2, because `plan --detailed-exitcode` uses 2 for its result.
+    """
+    prepare_streams()
     sys.argv[1:] = expanded(sys.argv[1:])
-    if not sys.warnoptions:  # a library's deprecation is not the operator's business; `python -W default` shows it
+    if not sys.warnoptions:  # hide the libraries' deprecation warnings; `python -W default` shows them
         warnings.simplefilter("ignore")
     try:
         _start_log()
@@ -80,8 +84,8 @@ def main() -> None:
     except typer.Abort:
         fail(InterruptedRunError("interrupted", signal_number=signal.SIGINT), None)
     except OSError as error:
-        what = "write to standard output" if error.filename is None else f"use {error.filename}"
-        fail(OrchestratorError(f"cannot {what}: {error.strerror}", suggest_retry()), None)
+        operation = "write to standard output" if error.filename is None else f"use {error.filename}"
+        fail(OrchestratorError(f"cannot {operation}: {error.strerror}", suggest_retry()), None)
     except Exception as error:  # Typer's usage errors share no public base class
         if not hasattr(error, "format_message"):
             note_crash()
@@ -94,7 +98,7 @@ def main() -> None:
 
 
 def _start_log() -> None:
-    """Start the debug log, except for help and completion, which must answer at once."""
+    """Start the debug log, except for help and shell completion, which must be fast."""
     if sys.argv[1:] and {"-h", "--help"}.isdisjoint(sys.argv) and "_ORCHESTRATOR_COMPLETE" not in os.environ:
         import logging
         import shlex
@@ -117,5 +121,5 @@ def _drop_unlikely_options(error: Any) -> None:
 
 
 def expanded(words: list[str]) -> list[str]:
-    """The command line with `--option=~/path` as the operator means it: shells leave that `~` as it is."""
-    return [re.sub(r"^(--[a-z-]+=)~(?=/)", lambda found: f"{found[1]}{Path.home()}", word) for word in words]
+    """Expand the `~` in arguments of the form `--option=~/path`, which shells leave unexpanded."""
+    return [re.sub(r"^(--[a-z-]+=)~(?=/)", lambda match: f"{match[1]}{Path.home()}", word) for word in words]

@@ -1,4 +1,4 @@
-"""The commands that look into a snapshot: `snapshot ls`, `get` and `diff`."""
+"""The commands that read Kubernetes objects from a snapshot: `snapshot ls`, `snapshot get` and `snapshot diff`."""
 
 from __future__ import annotations
 
@@ -27,9 +27,7 @@ FORMS = ("yaml", "json", "raw")
 @commands.command("ls")
 def ls(
     file: options.SnapshotFile,
-    resource: Annotated[
-        str, typer.Argument(metavar="KIND", help="For example pods; default: the number of each.")
-    ] = "",
+    resource: Annotated[str, typer.Argument(metavar="KIND", help="For example pods; default: count each kind.")] = "",
     name: Name = "",
     namespace: Namespace = "",
     everywhere: Everywhere = False,
@@ -38,30 +36,32 @@ def ls(
     as_json: options.Json = False,
     quiet: options.Quiet = False,
 ) -> None:
-    """List the Kubernetes objects in the file. Does not verify it.
+    """List the Kubernetes objects in a snapshot.
+
+    Does not verify the file.
 
     Example: orchestrator snapshot ls backup.db configmaps -n shop
     """
     from orchestrator.adapters.screen.pieces import print_rows
     from orchestrator.adapters.screen.reporters import stdout
     from orchestrator.app.objects import reading
-    from orchestrator.core.report import objects as words
+    from orchestrator.core.report import objects as object_report
 
     def work() -> None:
         with read_alone(file, inventory, quiet=quiet) as (source, reporter):
             store = reading.open_store(source.path, reporter)
-            (wanted,) = reading.queries(store, _joined(resource, name), ["" if everywhere else namespace])
-            found = reading.find(store, [wanted]) if resource else []
+            (query,) = reading.queries(store, _join_kind_and_name(resource, name), ["" if everywhere else namespace])
+            objects = reading.find(store, [query]) if resource else []
         if not resource:
             counts = store.counts
             if as_json:
-                print_json(words.counts_json(counts, wanted.namespace))
+                print_json(object_report.counts_json(counts, query.namespace))
             else:
-                print_rows(stdout(), words.count_rows(counts, wanted.namespace))
+                print_rows(stdout(), object_report.count_rows(counts, query.namespace))
         elif as_json:
-            print_json(words.objects_json(found))
+            print_json(object_report.objects_json(objects))
         else:
-            print_rows(stdout(), words.object_rows(found))
+            print_rows(stdout(), object_report.object_rows(objects))
 
     run_alone(work)
 
@@ -69,15 +69,15 @@ def ls(
 @commands.command("get")
 def get(
     file: options.SnapshotFile,
-    what: Annotated[str, typer.Argument(metavar="WHAT", help="KIND or KIND/NAME; default: all of -n.")] = "",
+    what: Annotated[str, typer.Argument(metavar="WHAT", help="KIND or KIND/NAME; default: the whole namespace.")] = "",
     name: Name = "",
     namespace: Namespace = "",
     everywhere: Everywhere = False,
     out: Annotated[
-        str, typer.Option("-o", "--output", metavar="FORM", help="yaml, json or raw.", autocompletion=one_of(*FORMS))
+        str, typer.Option("-o", "--output", metavar="FORMAT", help="yaml, json or raw.", autocompletion=one_of(*FORMS))
     ] = "yaml",
     for_apply: Annotated[
-        bool, typer.Option("--for-apply", help="Leave out what the cluster adds or makes again.")
+        bool, typer.Option("--for-apply", help="Omit what the cluster adds or recreates itself.")
     ] = False,
     show_secrets: Annotated[bool, typer.Option("--show-secrets", help="Show the values of Secrets.")] = False,
     encryption_config: options.EncryptionConfig = None,
@@ -85,7 +85,9 @@ def get(
     identity: options.Identity = None,
     quiet: options.Quiet = False,
 ) -> None:
-    """Print objects out of the file, as the API server would. Does not verify it.
+    """Print objects from a snapshot, as the API server would.
+
+    Does not verify the file.
 
     Example: orchestrator snapshot get backup.db -n shop --for-apply
     """
@@ -95,33 +97,33 @@ def get(
 
     def work() -> None:
         if out not in FORMS:
-            raise UsageError(f"unknown form {out!r} (expected one of {', '.join(FORMS)})")
+            raise UsageError(f"unknown format {out!r} (expected one of {', '.join(FORMS)})")
         if not what and (everywhere or not namespace):
-            following = suggest_external("orchestrator", "snapshot", "ls", file)
-            raise UsageError("name an object, a kind, or a namespace with -n", following)
+            next_step = suggest_external("orchestrator", "snapshot", "ls", file)
+            raise UsageError("name an object, a kind, or a namespace with -n", next_step)
         keys = read_keys(encryption_config, opened(inventory, quiet=True))
         with read_alone(file, inventory, quiet=quiet) as (source, reporter):
             store = reading.open_store(source.path, reporter)
-            (wanted,) = reading.queries(store, _joined(what, name), ["" if everywhere else namespace], keys)
-            stored = reading.find(store, [wanted])
+            (query,) = reading.queries(store, _join_kind_and_name(what, name), ["" if everywhere else namespace], keys)
+            stored = reading.find(store, [query])
             if out == "raw":
-                if not show_secrets and any(it.key.resource == "secrets" for it in stored):
+                if not show_secrets and any(entry.key.resource == "secrets" for entry in stored):
                     raise UsageError("this is a Secret: add --show-secrets")
-                _print_raw([it.value for it in stored])
+                _print_raw([entry.value for entry in stored])
                 return
             if for_apply and not what:
                 stored = reading.with_namespace(store, stored, namespace)
         if for_apply and not show_secrets:
             stored = _without_secrets(stored)
-        if inventory and not encryption_config and any(encryption_of(it.value) for it in stored):
+        if inventory and not encryption_config and any(encryption_of(entry.value) for entry in stored):
             keys = masters_keys(opened(inventory, quiet=True))
-        found = reading.read(stored, keys, secrets=show_secrets)
-        _print_found(list(reading.applicable(found, is_named=bool(wanted.name)) if for_apply else found), out)
+        objects = reading.read(stored, keys, secrets=show_secrets)
+        _print_objects(list(reading.applicable(objects, is_named=bool(query.name)) if for_apply else objects), out)
 
     run_alone(work)
 
 
-def _joined(kind: str, name: str) -> str:
+def _join_kind_and_name(kind: str, name: str) -> str:
     """Turn kubectl's `KIND NAME` into `KIND/NAME`. Raises UsageError."""
     if name and "/" in kind:
         raise UsageError(f"two names are given: {kind} and {name}")
@@ -138,31 +140,35 @@ def _print_raw(values: list[bytes]) -> None:
 def _without_secrets(stored: list[Stored]) -> list[Stored]:
     from orchestrator.core.text import pluralize
 
-    others = [it for it in stored if it.key.resource != "secrets"]
-    if number := len(stored) - len(others):
-        warn(f"{pluralize(number, 'Secret')} left out: add --show-secrets")
-    return others
+    non_secrets = [entry for entry in stored if entry.key.resource != "secrets"]
+    if secret_count := len(stored) - len(non_secrets):
+        warn(f"{pluralize(secret_count, 'Secret')} left out: add --show-secrets")
+    return non_secrets
 
 
-def _print_found(found: list[Found], form: str) -> None:
-    """Print the objects that can be read. Raises RefusedError for the others."""
+def _print_objects(objects: list[Found], output_format: str) -> None:
+    """Print the readable objects, and then raise RefusedError if any object was unreadable."""
     import json
 
     from orchestrator.adapters.config.yaml import write_yaml
     from orchestrator.core.report.objects import unknown_comments
     from orchestrator.core.text import one_per_line, pluralize, truncate_list
 
-    good = [it for it in found if not it.fault]
-    if form == "yaml":
-        print("---\n".join(unknown_comments(it.unknown) + write_yaml(it.value) for it in good), end="", flush=True)
+    readable = [entry for entry in objects if not entry.fault]
+    if output_format == "yaml":
+        print(
+            "---\n".join(unknown_comments(entry.unknown) + write_yaml(entry.value) for entry in readable),
+            end="",
+            flush=True,
+        )
     else:
-        values = [it.value for it in good]
-        whole: Any = values[0] if len(values) == 1 else {"apiVersion": "v1", "kind": "List", "items": values}
-        print(json.dumps(whole, indent=2, sort_keys=True, ensure_ascii=False), flush=True)
-    for it in good:
-        if paths := ", ".join(field.path for field in it.unknown):
-            warn(f"{it.key.resource} {it.key.full_name}: unknown fields, only as comments in YAML: {paths}")
-    if faults := [f"{it.key.resource} {it.key.full_name}: {it.fault}" for it in found if it.fault]:
+        values = [entry.value for entry in readable]
+        document: Any = values[0] if len(values) == 1 else {"apiVersion": "v1", "kind": "List", "items": values}
+        print(json.dumps(document, indent=2, sort_keys=True, ensure_ascii=False), flush=True)
+    for entry in readable:
+        if paths := ", ".join(field.path for field in entry.unknown):
+            warn(f"{entry.key.resource} {entry.key.full_name}: unknown fields, only as comments in YAML: {paths}")
+    if faults := [f"{entry.key.resource} {entry.key.full_name}: {entry.fault}" for entry in objects if entry.fault]:
         raise RefusedError(one_per_line(f"cannot read {pluralize(len(faults), 'object')}", truncate_list(faults)))
 
 
@@ -170,7 +176,7 @@ def _print_found(found: list[Found], form: str) -> None:
 def diff(
     old: options.SnapshotFile,
     new: options.SnapshotFile,
-    values: Annotated[bool, typer.Option("--values", help="Show also which fields have changed, and how.")] = False,
+    values: Annotated[bool, typer.Option("--values", help="Also show which fields changed, and how.")] = False,
     show_secrets: Annotated[bool, typer.Option("--show-secrets", help="Show the values of Secrets.")] = False,
     encryption_config: options.EncryptionConfig = None,
     inventory: options.FileInventory = None,
@@ -178,7 +184,9 @@ def diff(
     as_json: options.Json = False,
     quiet: options.Quiet = False,
 ) -> None:
-    """List the objects that differ between two files: + created, ~ changed, - deleted. Verifies neither.
+    """List the objects that differ between two snapshots.
+
+    The marks are + for created, ~ for changed and - for deleted. Does not verify the files.
 
     Example: orchestrator snapshot diff monday.db tuesday.db
     """
@@ -193,15 +201,15 @@ def diff(
     def work() -> None:
         keys = read_keys(encryption_config, opened(inventory, quiet=True))
         with (
-            read_alone(old, inventory, quiet=quiet) as (one, _),
-            read_alone(new, inventory, quiet=quiet) as (other, reporter),
+            read_alone(old, inventory, quiet=quiet) as (old_source, _),
+            read_alone(new, inventory, quiet=quiet) as (new_source, reporter),
         ):
 
             def fetch_keys() -> Keys:
                 with reporter.suspended():
                     return masters_keys(opened(inventory, quiet=True))
 
-            before, after = reading.open_store(one.path, reporter), reading.open_store(other.path, reporter)
+            before, after = reading.open_store(old_source.path, reporter), reading.open_store(new_source.path, reporter)
             rows, changed = diff_stores(
                 before,
                 after,

@@ -1,4 +1,7 @@
-"""The options that several commands share."""
+"""Options and arguments that several commands share.
+
+Their callbacks reject invalid values before the command connects to any host.
+"""
 
 from __future__ import annotations
 
@@ -12,11 +15,12 @@ import typer
 from orchestrator.cli import complete
 from orchestrator.errors import UsageError, suggest_external
 
-FILE, NAME, PLACE = "FILE", "NAME", "PLACE"
+FILE, NAME, PLACE = "FILE", "NAME", "LOCATION"
+"""Placeholders for values in the help."""
 
 
-def _known_checks(names: list[str] | None) -> list[str] | None:
-    """Refuse a name that no check has, before anything logs in."""
+def _validate_overrides(names: list[str] | None) -> list[str] | None:
+    """Reject a name that does not belong to an overridable check."""
     from orchestrator.core.model.finding import OVERRIDABLE
 
     for name in names or ():
@@ -26,7 +30,7 @@ def _known_checks(names: list[str] | None) -> list[str] | None:
 
 
 def only(*names: str) -> Callable[[str], str]:
-    """Refuse any other word, before anything logs in; empty is the default."""
+    """Return a callback that accepts only these values, or an empty string, which selects the default."""
 
     def check(word: str) -> str:
         if word and word not in names:
@@ -36,8 +40,8 @@ def only(*names: str) -> Callable[[str], str]:
     return check
 
 
-def _known_rate(text: str) -> str:
-    """Refuse what is not a rate, before anything logs in."""
+def _validate_rate(text: str) -> str:
+    """Reject a value that is not a transfer rate."""
     from orchestrator.core.text import parse_rate
 
     try:
@@ -47,8 +51,8 @@ def _known_rate(text: str) -> str:
     return text
 
 
-def _use_identity(path: Path | None) -> Path | None:
-    """Set the variable that names this file. Whatever reads a snapshot looks there: a resumed run may, too."""
+def _export_identity(path: Path | None) -> Path | None:
+    """Put the identity file's path into the environment, where all snapshot readers find it, even in a resumed run."""
     if path:
         from orchestrator.core.backups.locations import IDENTITY
 
@@ -56,8 +60,8 @@ def _use_identity(path: Path | None) -> Path | None:
     return path
 
 
-def _use_host_timeout(text: str) -> str:
-    """Set the variable that every connection reads, also those of a fleet's processes."""
+def _export_host_timeout(text: str) -> str:
+    """Validate the timeout and put it into the environment, where all connections find it, even in subprocesses."""
     from orchestrator.core.timeouts import HOST_TIMEOUT, parse_host_timeout
 
     if text:
@@ -70,14 +74,14 @@ def _use_host_timeout(text: str) -> str:
 
 
 def one_snapshot(option: str | None, argument: str | None) -> str | None:
-    """Return the snapshot that is named as an option or as an argument. Raises UsageError if there are two."""
+    """Return the snapshot given as an option or as an argument, if any. Raises UsageError if the two differ."""
     if option and argument and option != argument:
         raise UsageError(f"two snapshots are named: {argument} and --snapshot {option}")
     return option or argument
 
 
 def required_snapshot(command: str, option: str | None, argument: str | None) -> str:
-    """Return the same for a command that needs a snapshot. Raises UsageError without one."""
+    """Return the snapshot given as an option or as an argument. Raises UsageError if there is none, or they differ."""
     if snapshot := one_snapshot(option, argument):
         return snapshot
     raise UsageError("Missing option '--snapshot'.", suggest_external("orchestrator", command, "--help"))
@@ -115,13 +119,13 @@ Snapshot = Annotated[str, typer.Option("--snapshot", metavar=PLACE, help="FILE, 
 SnapshotOption = Annotated[
     str | None, typer.Option("--snapshot", metavar=PLACE, help="FILE, DIR/, HOST:PATH, URL or latest.")
 ]
-SnapshotArgument = Annotated[str | None, typer.Argument(metavar="[PLACE]", help="The same as --snapshot.")]
+SnapshotArgument = Annotated[str | None, typer.Argument(metavar=f"[{PLACE}]", help="The same as --snapshot.")]
 MaybeSnapshot = Annotated[
-    str | None, typer.Option("--snapshot", metavar=PLACE, help="Snapshot FILE, MASTER:PATH, FOLDER/ or latest.")
+    str | None, typer.Option("--snapshot", metavar=PLACE, help="Snapshot FILE, MASTER:PATH, DIR/ or latest.")
 ]
 Identity = Annotated[
     Path | None,
-    typer.Option("--identity", metavar=FILE, callback=_use_identity, help="Secret key that decrypts the file."),
+    typer.Option("--identity", metavar=FILE, callback=_export_identity, help="Secret key that decrypts the file."),
 ]
 EncryptTo = Annotated[list[str] | None, typer.Option(metavar="KEY", help="Encrypt for this public key (age or SSH).")]
 Strategy = Annotated[
@@ -134,7 +138,7 @@ Strategy = Annotated[
     ),
 ]
 Tool = Annotated[
-    Path | None, typer.Option("--etcdutl", metavar=FILE, help="etcdutl program to send to the masters (manual).")
+    Path | None, typer.Option("--etcdutl", metavar=FILE, help="etcdutl binary to send to the masters (manual).")
 ]
 Override = Annotated[
     list[str] | None,
@@ -142,7 +146,7 @@ Override = Annotated[
         "--override",
         metavar=NAME,
         help="Override this check: proceed although it blocks.",
-        callback=_known_checks,
+        callback=_validate_overrides,
         autocompletion=complete.overrides,
     ),
 ]
@@ -152,11 +156,11 @@ EncryptionConfig = Annotated[
 ]
 HostTimeout = Annotated[
     str,
-    typer.Option(metavar="SECONDS", callback=_use_host_timeout, help="Wait this long for a slow host; default: 60."),
+    typer.Option(metavar="SECONDS", callback=_export_host_timeout, help="Wait this long for a slow host; default: 60."),
 ]
 TakeOver = Annotated[
     str,
-    typer.Option(metavar="RUN", help="Replace this open run, which cannot finish.", autocompletion=complete.runs),
+    typer.Option(metavar="RUN", help="Replace this open run if it cannot finish.", autocompletion=complete.runs),
 ]
 Json = Annotated[bool, typer.Option("--json", help="Print JSON on standard output.")]
 Verbose = Annotated[
@@ -185,7 +189,7 @@ LimitRate = Annotated[
         "--limit-rate",
         metavar="RATE",
         help="Maximum send rate: 800K, 2.5M or 1G bytes a second.",
-        callback=_known_rate,
+        callback=_validate_rate,
     ),
 ]
 VolumesDone = Annotated[
@@ -197,7 +201,7 @@ Late = Annotated[
     typer.Option(
         "--late",
         metavar="HOST",
-        help="Go on without this master for now.",
+        help="Continue without this master for now.",
         autocompletion=complete.masters,
     ),
 ]
@@ -206,13 +210,13 @@ Without = Annotated[
     typer.Option(
         "--without",
         metavar="HOST",
-        help="Leave out this host: it is lost for good.",
+        help="Leave out this permanently lost host.",
         autocompletion=complete.masters,
     ),
 ]
 Gone = Annotated[
     list[str] | None,
-    typer.Option("--gone", metavar="MEMBER", help="Leave out this lost member, which has no host here."),
+    typer.Option("--gone", metavar="MEMBER", help="Leave out this lost member (not in the inventory)."),
 ]
 Destroyed = Annotated[
     list[str] | None,
@@ -226,11 +230,11 @@ Destroyed = Annotated[
 
 
 def answers(volumes_done: bool) -> frozenset[str]:
-    """The flags with which the operator has already answered what a run may ask."""
+    """Return the flags with which the operator has answered a run's prompts in advance."""
     return frozenset(("--volumes-done",)) if volumes_done else frozenset()
 
 
 Etcd = Annotated[
     Path | None,
-    typer.Option("--etcd", metavar="FILE", help="etcd binary to send, if its image gives none."),
+    typer.Option("--etcd", metavar="FILE", help="etcd binary to send if the image provides none."),
 ]

@@ -1,4 +1,4 @@
-"""The command `put-back`."""
+"""The `put-back` command, which restores the masters' files from a secrets archive."""
 
 from __future__ import annotations
 
@@ -27,9 +27,9 @@ def put_back(
     verbose: options.Verbose = 0,
     quiet: options.Quiet = False,
 ) -> None:
-    """Write the masters' certificates and keys from an archive. Shows first which files differ.
+    """Restore the masters' certificates and keys from an archive.
 
-    It also writes their configuration. It starts and stops no service.
+    Also restores their configuration files. Shows which files differ first, and does not start or stop any service.
 
     Example: orchestrator put-back -i cluster.yml --from prod-1.secrets.tar.age
     """
@@ -40,21 +40,21 @@ def put_back(
     from orchestrator.core.backups.host_changes import change_rows
 
     async def work() -> None:
-        ended = None
+        completed = None
         async with opened(inventory, quiet=quiet, without=without, confirm=confirm) as cluster:
-            found = await putting_back.plan_put_back(cluster, archive, inventory)
+            planned = await putting_back.plan_put_back(cluster, archive, inventory)
             if not as_json:
-                print_rows(stdout(), change_rows(found.states, found.without))
-            if found.plan and not dry_run:
-                await confirm_plan(cluster, found.plan, confirm, verbose)
-                ended = await execute.run_plan(cluster, found.plan)
-        if ended:
-            print_ended(ended, inventory, as_json=as_json)
+                print_rows(stdout(), change_rows(planned.states, planned.without))
+            if planned.plan and not dry_run:
+                await confirm_plan(cluster, planned.plan, confirm, verbose)
+                completed = await execute.run_plan(cluster, planned.plan)
+        if completed:
+            print_ended(completed, inventory, as_json=as_json)
         elif as_json:
             from orchestrator.core.report.json_output import put_back_json
 
-            print_json(put_back_json(found.states, found.without))
-        elif not found.plan:
+            print_json(put_back_json(planned.states, planned.without))
+        elif not planned.plan:
             print_lines(stdout(), ("nothing to write: every path is as in the archive",))
 
     run_command(work, inventory)

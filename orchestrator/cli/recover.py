@@ -1,4 +1,4 @@
-"""The command `recover`."""
+"""The `recover` command, which recreates deleted objects in a running cluster."""
 
 from __future__ import annotations
 
@@ -27,8 +27,8 @@ commands = typer.Typer()
 _OVERRIDES = ("being-deleted", "other-cluster", "unhashed")
 
 
-def _known_overrides(names: list[str] | None) -> list[str] | None:
-    """Accept the checks of `restore`, too: a script may pass one list to both commands."""
+def _validate_overrides(names: list[str] | None) -> list[str] | None:
+    """Reject unknown check names. The checks of `restore` are accepted, so a script can pass one list to both."""
     from orchestrator.core.model.finding import OVERRIDABLE
 
     for name in names or ():
@@ -43,14 +43,18 @@ Override = Annotated[
         "--override",
         metavar="NAME",
         help="Override this check: proceed although it blocks.",
-        callback=_known_overrides,
+        callback=_validate_overrides,
         autocompletion=one_of(*_OVERRIDES),
     ),
 ]
 Output = Annotated[
     str,
     typer.Option(
-        "-o", "--output", metavar="yaml", help="Only print what it would create.", autocompletion=one_of("yaml")
+        "-o",
+        "--output",
+        metavar="yaml",
+        help="Only print the objects that would be created.",
+        autocompletion=one_of("yaml"),
     ),
 ]
 
@@ -60,7 +64,7 @@ def recover(
     inventory: options.Inventory,
     snapshot: options.Snapshot,
     what: Annotated[
-        list[str] | None, typer.Argument(metavar="WHAT", help="KIND, or each KIND/NAME; default: all of -n.")
+        list[str] | None, typer.Argument(metavar="WHAT", help="KIND or KIND/NAME...; default: the whole namespace.")
     ] = None,
     namespace: Annotated[
         list[str] | None,
@@ -70,13 +74,13 @@ def recover(
         str,
         typer.Option("-l", "--selector", metavar="LABELS", help="Only objects with these labels: app=web,tier!=db."),
     ] = "",
-    replaces: Annotated[bool, typer.Option("--replace", help="Replace objects that differ, also newer ones.")] = False,
+    replaces: Annotated[bool, typer.Option("--replace", help="Replace objects that differ, even newer ones.")] = False,
     empty_volumes: Annotated[
-        bool, typer.Option("--empty-volumes", help="Give claims an empty volume if theirs is gone.")
+        bool, typer.Option("--empty-volumes", help="Give a PVC an empty volume if its own is gone.")
     ] = False,
     kubeconfig: Annotated[
         Path | None,
-        typer.Option("--kubeconfig", metavar="FILE", help="Ask this cluster with kubectl; no host is asked."),
+        typer.Option("--kubeconfig", metavar="FILE", help="Reach the cluster with kubectl instead of SSH."),
     ] = None,
     dry_run: Annotated[bool, typer.Option("--dry-run", help="Show the plan and exit.")] = False,
     out: Output = "",
@@ -89,8 +93,10 @@ def recover(
     as_json: options.Json = False,
     quiet: options.Quiet = False,
 ) -> None:
-    """Bring deleted objects back from a snapshot. The cluster keeps running: its API server creates them again. The
-    command shows first what it would create, and leaves alone what exists.
+    """Recover deleted objects from a snapshot.
+
+    The cluster keeps running, and its API server recreates the objects. The command first shows what it would create,
+    and leaves existing objects unchanged.
 
     Example: orchestrator recover -i cluster.yml --snapshot backup.db -n shop
     """
@@ -98,24 +104,24 @@ def recover(
     from orchestrator.app.objects.recovery_source import Wanted
 
     namespaces = tuple(dict.fromkeys(name for names in namespace or () for name in names.split(",") if name))
-    words = _with_kinds([word for word in what or () if word])
-    if not (words or namespaces or labels):
+    targets = _join_kind_and_names([word for word in what or () if word])
+    if not (targets or namespaces or labels):
         fail(UsageError("name an object, a kind, a namespace with -n, or labels with -l"), None)
     if out not in ("", "yaml") or (out and (as_json or replaces)):
-        fail(UsageError("-o takes yaml, and goes with neither --json nor --replace"), None)
-    wanted = Wanted(words, namespaces, labels, replaces, empty_volumes, tuple(override or ()))
-    same = ["--kubeconfig", str(kubeconfig)] if kubeconfig else []
-    same += ["-i", str(inventory)] if inventory.exists() else []
-    same += ["--snapshot", snapshot, *(word for name in wanted.overrides for word in ("--override", name))]
-    same += ["--identity", str(identity)] if identity else []
-    same += ["--encryption-config", encryption_config] if encryption_config else []
-    asked = _Asked(wanted, tuple(same), confirm, dry_run, as_json, bool(out), show_secrets)
+        fail(UsageError("-o accepts only yaml, and cannot be combined with --json or --replace"), None)
+    selection = Wanted(targets, namespaces, labels, replaces, empty_volumes, tuple(override or ()))
+    common_options = ["--kubeconfig", str(kubeconfig)] if kubeconfig else []
+    common_options += ["-i", str(inventory)] if inventory.exists() else []
+    common_options += ["--snapshot", snapshot, *(word for name in selection.overrides for word in ("--override", name))]
+    common_options += ["--identity", str(identity)] if identity else []
+    common_options += ["--encryption-config", encryption_config] if encryption_config else []
+    arguments = _Arguments(selection, tuple(common_options), confirm, dry_run, as_json, bool(out), show_secrets)
 
     async def through_master() -> None:
-        opening = opened(inventory, quiet=quiet, confirm=confirm)
-        with _continues_alone():
-            async with session_on_master(snapshot, opening, encryption_config) as session:
-                await _recover(session, asked)
+        connection = opened(inventory, quiet=quiet, confirm=confirm)
+        with _explain_interruption():
+            async with session_on_master(snapshot, connection, encryption_config) as session:
+                await _recover(session, arguments)
 
     def through_kubectl(file: Path) -> None:
         import asyncio
@@ -126,7 +132,7 @@ def recover(
         keys = read_keys(encryption_config, opened(inventory, quiet=True))
         with read_alone(snapshot, inventory, quiet=quiet) as (source, reporter), Kubectl(file) as api:
             refuse_other_name(api.cluster, confirm)
-            asyncio.run(_recover(RecoverySession(api, api.cluster, source, keys, reporter), asked))
+            asyncio.run(_recover(RecoverySession(api, api.cluster, source, keys, reporter), arguments))
 
     if kubeconfig:
         run_alone(lambda: through_kubectl(kubeconfig))
@@ -135,11 +141,11 @@ def recover(
 
 
 @dataclass(frozen=True, slots=True)
-class _Asked:
-    """What was typed."""
+class _Arguments:
+    """The parsed arguments of `recover`."""
 
-    wanted: Wanted
-    same_options: tuple[str, ...]  # for another `recover` from this snapshot into this cluster
+    selection: Wanted
+    common_options: tuple[str, ...]  # options for a follow-up `recover` with the same snapshot and cluster
     confirm: str | None
     dry_run: bool
     as_json: bool
@@ -148,8 +154,8 @@ class _Asked:
 
 
 @contextmanager
-def _continues_alone() -> Iterator[None]:
-    """Say how an interrupted recovery continues: no run is open on any host."""
+def _explain_interruption() -> Iterator[None]:
+    """Turn a cancellation into an error that says to repeat the command, because a recovery has no run to resume."""
     from asyncio import CancelledError
 
     from orchestrator.engine.stop import interruption
@@ -157,18 +163,18 @@ def _continues_alone() -> Iterator[None]:
     try:
         yield
     except CancelledError as error:
-        what = "interrupted; what is created stays, and the same command continues"
-        raise interruption(what) from error
+        message = "interrupted; the objects created so far remain, and the same command continues the recovery"
+        raise interruption(message) from error
 
 
-def _with_kinds(words: Sequence[str]) -> tuple[str, ...]:
+def _join_kind_and_names(words: Sequence[str]) -> tuple[str, ...]:
     """Turn kubectl's `KIND NAME...` into `KIND/NAME...`."""
     if len(words) > 1 and not any("/" in word for word in words):
         return tuple(f"{words[0]}/{name}" for name in words[1:])
     return tuple(words)
 
 
-async def _recover(session: RecoverySession, asked: _Asked) -> None:
+async def _recover(session: RecoverySession, arguments: _Arguments) -> None:
     """Run the recovery with a prompt for the cluster's name, and print the plan or the result."""
     from orchestrator.adapters.screen.pieces import print_pairs
     from orchestrator.adapters.screen.reporters import stderr, stdout
@@ -180,63 +186,64 @@ async def _recover(session: RecoverySession, asked: _Asked) -> None:
     address, name = session.snapshot.address, session.cluster_name
 
     def plan_lines(recovery: Recovery) -> tuple[tuple[str, str], ...]:
-        return (*recovery_lines(address, name, recovery), *_hint_lines(recovery, asked))
+        return (*recovery_lines(address, name, recovery), *_hint_lines(recovery, arguments))
 
     async def confirm(recovery: Recovery) -> None:
         with session.reporter.suspended():
             print_pairs(stderr(), plan_lines(recovery))
-            await confirm_name(name, asked.confirm)
+            await confirm_name(name, arguments.confirm)
 
-    recovery, outcome = await session.recover(asked.wanted, None if asked.dry_run or asked.as_yaml else confirm)
-    if asked.as_yaml:
+    is_preview = arguments.dry_run or arguments.as_yaml
+    recovery, outcome = await session.recover(arguments.selection, None if is_preview else confirm)
+    if arguments.as_yaml:
         with session.reporter.suspended():
             print_pairs(stderr(), plan_lines(recovery))
-            _print_manifests(recovery, secrets=asked.show_secrets)
+            _print_manifests(recovery, secrets=arguments.show_secrets)
         if error := export_error(recovery):
             raise error
         return
-    if asked.as_json:
+    if arguments.as_json:
         print_json(recovery_json(address, name, recovery, outcome))
     elif outcome is None:
         print_pairs(stdout(), plan_lines(recovery))
     else:
-        hints = () if recovery.missing else _hint_lines(recovery, asked)
+        hints = () if recovery.missing else _hint_lines(recovery, arguments)
         print_pairs(stdout(), (*result_lines(recovery, outcome), *hints))
-    for_missing = next(iter(_follow_ups(recovery, asked).values())) if recovery.missing else None
-    if not asked.dry_run and (error := recovery_error(recovery, outcome or Outcome({}), for_missing)):
+    missing_objects_step = next(iter(_follow_up_commands(recovery, arguments).values())) if recovery.missing else None
+    if not arguments.dry_run and (error := recovery_error(recovery, outcome or Outcome({}), missing_objects_step)):
         raise error
 
 
-def _follow_ups(recovery: Recovery, asked: _Asked) -> dict[str, NextStep]:
-    """Return the commands that recover related objects, by a description of those objects."""
+def _follow_up_commands(recovery: Recovery, arguments: _Arguments) -> dict[str, NextStep]:
+    """Return the commands that recover related objects, keyed by a description of those objects."""
     from orchestrator.core.report.recovery import following_words
 
     return {
-        subject: suggest_external("orchestrator", "recover", *what, *asked.same_options)
+        subject: suggest_external("orchestrator", "recover", *what, *arguments.common_options)
         for subject, what in following_words(recovery)
     }
 
 
-def _hint_lines(recovery: Recovery, asked: _Asked) -> list[tuple[str, str]]:
-    commands_by_subject = _follow_ups(recovery, asked).items()
+def _hint_lines(recovery: Recovery, arguments: _Arguments) -> list[tuple[str, str]]:
+    commands_by_subject = _follow_up_commands(recovery, arguments).items()
     return [
         row for subject, step in commands_by_subject for row in (("then", f"recover {subject}:"), ("", step.line("")))
     ]
 
 
-def _print_manifests(made: Recovery, *, secrets: bool) -> None:
-    """Print the objects that are missing in the cluster, for `kubectl apply` or Git."""
+def _print_manifests(recovery: Recovery, *, secrets: bool) -> None:
+    """Print the objects that the cluster lacks as YAML, for `kubectl apply` or Git."""
     from orchestrator.adapters.config.yaml import write_yaml
     from orchestrator.core.objects.recovery import VOLUMES, RecoveryAction
 
-    values = []
-    for it in made.written:
-        if it.fate is RecoveryAction.RECONNECT and it.key.resource == VOLUMES:
-            warn(f"volume {it.key.name} is Released: delete `uid` in its `claimRef`, or run this without -o")
-        elif it.key.resource == "secrets" and it.fate is RecoveryAction.CREATE and not secrets:
-            warn(f"Secret {it.key.full_name} left out: add --show-secrets")
-        elif it.fate is RecoveryAction.CREATE:
-            values.append(dict(it.value))
-        if it.later_owners or (it.fate is RecoveryAction.RECONNECT and it.key.resource != VOLUMES):
-            warn(f"{it.key.resource} {it.key.full_name} gets its owner reference only without -o")
-    print("---\n".join(map(write_yaml, values)), end="", flush=True)
+    manifests = []
+    for item in recovery.written:
+        if item.fate is RecoveryAction.RECONNECT and item.key.resource == VOLUMES:
+            warn(f"volume {item.key.name} is Released: delete `uid` in its `claimRef`, or run this without -o")
+        elif item.key.resource == "secrets" and item.fate is RecoveryAction.CREATE and not secrets:
+            warn(f"Secret {item.key.full_name} left out: add --show-secrets")
+        elif item.fate is RecoveryAction.CREATE:
+            manifests.append(dict(item.value))
+        if item.later_owners or (item.fate is RecoveryAction.RECONNECT and item.key.resource != VOLUMES):
+            warn(f"{item.key.resource} {item.key.full_name} gets its owner reference only without -o")
+    print("---\n".join(map(write_yaml, manifests)), end="", flush=True)

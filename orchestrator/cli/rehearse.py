@@ -1,4 +1,4 @@
-"""The command `rehearse`."""
+"""The `rehearse` command, which test-restores a backup."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from orchestrator.app.rehearsal.binaries import RehearsalPrograms
     from orchestrator.core.rehearsal.result import Rehearsal
 
-    Show = Callable[[str, Rehearsal], None]
+    PrintRehearsal = Callable[[str, Rehearsal], None]
 
 commands = typer.Typer()
 
@@ -31,21 +31,21 @@ def rehearse(
     on: Annotated[
         str | None, typer.Option("--on", metavar="HOST", help="Rehearse on this host, with its own etcd.")
     ] = None,
-    api: Annotated[bool, typer.Option("--api", help="Let an API server read all objects, too.")] = False,
+    api: Annotated[bool, typer.Option("--api", help="Also read all objects through an API server.")] = False,
     etcd: Annotated[
         Path | None,
-        typer.Option("--etcd", metavar="FOLDER", help="Folder with etcd and etcdutl; default: PATH."),
+        typer.Option("--etcd", metavar="DIR", help="Directory with etcd and etcdutl; default: PATH."),
     ] = None,
     kube_apiserver: Annotated[
         Path | None,
-        typer.Option("--kube-apiserver", metavar="FILE", help="API server to list all objects; default: PATH."),
+        typer.Option("--kube-apiserver", metavar="FILE", help="API server binary to use; default: from PATH."),
     ] = None,
     image: Annotated[
-        list[str] | None, typer.Option("--image", metavar="IMAGE", help="Take these programs from an image.")
+        list[str] | None, typer.Option("--image", metavar="IMAGE", help="Extract the binaries from this image.")
     ] = None,
     encryption_config: options.EncryptionConfig = None,
     report: Annotated[
-        Path | None, typer.Option("--report", metavar="FOLDER", help="Write a report: HTML, Markdown, JSON.")
+        Path | None, typer.Option("--report", metavar="DIR", help="Write a report: HTML, Markdown, JSON.")
     ] = None,
     inventory: options.FileInventory = None,
     identity: options.Identity = None,
@@ -53,36 +53,40 @@ def rehearse(
     as_json: options.Json = False,
     quiet: options.Quiet = False,
 ) -> None:
-    """Restore a backup into a throw-away etcd, here or on a host. An API server can read it, too.
+    """Test-restore a backup into a temporary etcd.
+
+    Runs on this laptop or on a host. An API server can also read the restored objects.
 
     Example: orchestrator rehearse backup.db
     """
     from orchestrator.app.rehearsal.binaries import RehearsalPrograms
 
-    chosen = RehearsalPrograms(etcd, kube_apiserver, tuple(image or ()), encryption_config or "", api)
-    show = partial(_show, report=report, as_json=as_json)
+    binaries = RehearsalPrograms(etcd, kube_apiserver, tuple(image or ()), encryption_config or "", api)
+    print_result = partial(_print_rehearsal, report=report, as_json=as_json)
     if on:
         path = inventory or Path(HERE)
-        run_command(partial(_on_host, on, file, path, chosen, show, quiet=quiet), path)
+        run_command(partial(_rehearse_on_host, on, file, path, binaries, print_result, quiet=quiet), path)
     else:
-        run_alone(partial(_here, file, inventory, chosen, show, quiet=quiet))
+        run_alone(partial(_rehearse_locally, file, inventory, binaries, print_result, quiet=quiet))
 
 
-def _here(file: str, inventory: Path | None, chosen: RehearsalPrograms, show: Show, *, quiet: bool) -> None:
+def _rehearse_locally(
+    file: str, inventory: Path | None, binaries: RehearsalPrograms, print_result: PrintRehearsal, *, quiet: bool
+) -> None:
     from orchestrator.app.rehearsal.local import rehearse_with
 
     with ExitStack() as files:
         keys = None
-        if chosen.encryption:
-            configuration, _ = files.enter_context(read_alone(chosen.encryption, inventory, quiet=True))
+        if binaries.encryption:
+            configuration, _ = files.enter_context(read_alone(binaries.encryption, inventory, quiet=True))
             keys = configuration.path
         source, reporter = files.enter_context(read_alone(file, inventory, quiet=quiet))
-        found = rehearse_with(source, chosen, keys, reporter)
-    show(source.address, found)
+        rehearsal = rehearse_with(source, binaries, keys, reporter)
+    print_result(source.address, rehearsal)
 
 
-async def _on_host(
-    host: str, file: str, inventory: Path, chosen: RehearsalPrograms, show: Show, *, quiet: bool
+async def _rehearse_on_host(
+    host: str, file: str, inventory: Path, binaries: RehearsalPrograms, print_result: PrintRehearsal, *, quiet: bool
 ) -> None:
     import asyncio
 
@@ -91,34 +95,36 @@ async def _on_host(
     from orchestrator.app.sources.access import with_snapshot
     from orchestrator.engine.stop import interruption
 
-    chosen.refuse_unfit(host)
-    known = load_inventory(inventory)
-    known.host(host)
+    binaries.refuse_unfit(host)
+    loaded_inventory = load_inventory(inventory)
+    loaded_inventory.host(host)  # rejects an unknown host before the first login
     try:
-        async with with_snapshot(file, opened(known, quiet=quiet, workers_later=True)) as (cluster, source):
-            with chosen.unpacked(cluster.reporter) as programs:
-                found = await rehearse_on(cluster, host, source, programs)
+        async with with_snapshot(file, opened(loaded_inventory, quiet=quiet, workers_later=True)) as (cluster, source):
+            with binaries.unpacked(cluster.reporter) as unpacked_binaries:
+                rehearsal = await rehearse_on(cluster, host, source, unpacked_binaries)
     except asyncio.CancelledError as error:
-        text = f"interrupted; what has begun on {host} ends there, and leaves nothing"
-        raise interruption(text) from error
-    show(source.address, found)
+        message = f"interrupted; the rehearsal on {host} will end on its own and leave nothing behind"
+        raise interruption(message) from error
+    print_result(source.address, rehearsal)
 
 
-def _show(address: str, found: Rehearsal, *, report: Path | None, as_json: bool) -> None:
-    """Print the result, and write its report. Raises RefusedError if it is not good."""
+def _print_rehearsal(address: str, rehearsal: Rehearsal, *, report: Path | None, as_json: bool) -> None:
+    """Print the result, and write the report if one was requested. Raises RefusedError if the rehearsal failed."""
     from orchestrator.core.report.rehearsal import rehearsal_json, rehearsal_lines
 
-    lines = list(rehearsal_lines(found))
+    lines = list(rehearsal_lines(rehearsal))
     if report:
         from orchestrator.app.runs.reports import write_rehearsal
 
-        lines.append(("report", str(write_rehearsal(report, address, found))))
+        lines.append(("report", str(write_rehearsal(report, address, rehearsal))))
     if as_json:
-        print_json(rehearsal_json(address, found))
+        print_json(rehearsal_json(address, rehearsal))
     else:
         from orchestrator.adapters.screen.pieces import print_pairs
         from orchestrator.adapters.screen.reporters import stdout
 
         print_pairs(stdout(), tuple(lines))
-    if not found.is_good:
-        raise RefusedError(f"{address} is not served as it was saved: take another backup")
+    if not rehearsal.is_good:
+        raise RefusedError(
+            f"{address} failed the rehearsal: the restored data is not served as it was saved; take another backup"
+        )

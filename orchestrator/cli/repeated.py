@@ -1,4 +1,4 @@
-"""Find an option that is given twice. The parser would silently keep only the last value."""
+"""Detect an option that is given twice, because the parser would silently keep only the last value."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from typer.core import TyperGroup
 
 
 def repeated_option(command: Any, words: Sequence[str]) -> str:
-    """Return the first single-valued option that has two different values; empty if there is none."""
+    """Return the first single-valued option that is given two different values, or an empty string."""
     options = {name: option for option in command.params if option.param_type_name == "option" for name in option.opts}
     values: dict[str, str] = {}
     rest = iter(words)
@@ -19,7 +19,7 @@ def repeated_option(command: Any, words: Sequence[str]) -> str:
             break
         if isinstance(command, TyperGroup) and (subcommand := command.get_command(typer.Context(command), word)):
             return repeated_option(subcommand, list(rest))
-        for name, value in _split(word):
+        for name, value in _options_in(word):
             option = options.get(name)
             if option is None or option.is_flag or option.count:
                 continue
@@ -30,10 +30,10 @@ def repeated_option(command: Any, words: Sequence[str]) -> str:
     return ""
 
 
-def _split(word: str) -> Iterator[tuple[str, str | None]]:
-    """Yield each option that a word may name, with the value attached to it, as in `--to=x` or `-qix`."""
+def _options_in(word: str) -> Iterator[tuple[str, str | None]]:
+    """Yield each option that an argument may name, with any attached value, as in `--to=x` or `-qix`."""
     if word.startswith("--"):
         name, equals, value = word.partition("=")
         yield name, value if equals else None
     elif word.startswith("-"):
-        yield from ((f"-{letter}", word[at:] or None) for at, letter in enumerate(word[1:], start=2))
+        yield from ((f"-{letter}", word[end:] or None) for end, letter in enumerate(word[1:], start=2))

@@ -1,4 +1,4 @@
-"""Look, plan, restore: the commands that bring a cluster back."""
+"""The commands that restore a cluster: `check`, `plan`, `restore` and `apply`."""
 
 from __future__ import annotations
 
@@ -38,7 +38,9 @@ def check(
     as_json: options.Json = False,
     quiet: options.Quiet = False,
 ) -> None:
-    """Say whether a restore is needed, and what would block it. Changes nothing.
+    """Report whether a restore is needed and what blocks it.
+
+    Changes nothing.
 
     Example: orchestrator check -i cluster.yml --snapshot backup.db
     """
@@ -48,24 +50,24 @@ def check(
     from orchestrator.app.restore.diagnosis import diagnose_cluster
 
     async def work() -> None:
-        opening = opened(inventory, quiet=quiet, without=without, gone=gone)
-        async with with_any_snapshot(options.one_snapshot(snapshot, place), opening) as (cluster, found):
+        connection = opened(inventory, quiet=quiet, without=without, gone=gone)
+        async with with_any_snapshot(options.one_snapshot(snapshot, place), connection) as (cluster, source):
             checked, diagnosis = await diagnose_cluster(
-                cluster, found, frozenset(override or ()), take_over, identity, compare_data=compare_data
+                cluster, source, frozenset(override or ()), take_over, identity, compare_data=compare_data
             )
             hosts = (*checked.seen.views, *checked.seen.silent)
-            following = diagnosis.command.line(str(inventory), sys.argv[1:])
+            next_command = diagnosis.command.line(str(inventory), sys.argv[1:])
             with cluster.reporter.suspended():
                 if as_json:
                     from orchestrator.core.report.json_output import check_json
 
-                    print_json(check_json(checked.findings, hosts, diagnosis.sentence, following))
+                    print_json(check_json(checked.findings, hosts, diagnosis.sentence, next_command))
                 else:
                     print_findings(stdout(), checked.findings, hosts)
                     print_text(stdout(), diagnosis.sentence, "diagnosis: ")
             checked.refuse(cluster.inventory, take_over, diagnosis.command)
         if not as_json:
-            print_next(stdout(), following)
+            print_next(stdout(), next_command)
 
     run_command(work, inventory)
 
@@ -97,7 +99,9 @@ def plan(
     verbose: options.Verbose = 0,
     quiet: options.Quiet = False,
 ) -> None:
-    """Show what a restore will do and what will be lost. Changes nothing on any host.
+    """Show what a restore will do and what will be lost.
+
+    Changes nothing on any host.
 
     Example: orchestrator plan -i cluster.yml --snapshot backup.db -o restore.plan
     """
@@ -105,30 +109,30 @@ def plan(
     from orchestrator.app.sources.access import with_snapshot
 
     async def work() -> None:
-        opening = opened(inventory, quiet=quiet, without=without, gone=gone)
-        async with with_snapshot(options.required_snapshot("plan", snapshot, place), opening) as (cluster, found):
+        connection = opened(inventory, quiet=quiet, without=without, gone=gone)
+        async with with_snapshot(options.required_snapshot("plan", snapshot, place), connection) as (cluster, source):
             make = partial(planning.make_plan, strategy=strategy, tool=etcdutl, every_name=diff, take_over=take_over)
-            planned = await make(cluster, found, frozenset(override or ()), inventory)
-        made = planned.plan
+            planned = await make(cluster, source, frozenset(override or ()), inventory)
+        restore_plan = planned.plan
         if out:
-            saved_plan.write_plan(made, out)
+            saved_plan.write_plan(restore_plan, out)
         if runbook:
-            saved_plan.write_runbook(made, runbook)
-        following = (
+            saved_plan.write_runbook(restore_plan, runbook)
+        next_step = (
             suggest_external("orchestrator", "apply", str(out))
             if out
-            else _restore_command(made, found.address, identity)
+            else _restore_command(restore_plan, source.address, identity)
         )
         if as_json:
             from orchestrator.core.report.json_output import plan_json
 
-            print_json(plan_json(made, planned.rows))
+            print_json(plan_json(restore_plan, planned.rows))
         else:
             from orchestrator.adapters.screen.plan_tables import print_plan
             from orchestrator.adapters.screen.reporters import stdout
 
-            line, rows = following.line(str(inventory)), planned.rows if diff else ()
-            print_plan(stdout(), made, verbose=verbose, brief=summary, next_step=line, rows=rows)
+            next_command, rows = next_step.line(str(inventory)), planned.rows if diff else ()
+            print_plan(stdout(), restore_plan, verbose=verbose, brief=summary, next_step=next_command, rows=rows)
         if detailed_exitcode:
             raise typer.Exit(2)
 
@@ -158,7 +162,9 @@ def restore(
     verbose: options.Verbose = 0,
     quiet: options.Quiet = False,
 ) -> None:
-    """Restore every master from one snapshot. Shows the plan, asks you to confirm, runs it and proves the result.
+    """Restore every master from one snapshot.
+
+    Shows the plan, asks you to confirm it, runs it and proves the result.
 
     Example: orchestrator restore -i cluster.yml --snapshot backup.db
     """
@@ -167,21 +173,30 @@ def restore(
     from orchestrator.app.sources.access import with_snapshot
 
     async def work() -> None:
-        opening = opened(inventory, quiet=quiet, without=without, gone=gone, confirm=confirm)
-        async with with_snapshot(options.required_snapshot("restore", snapshot, place), opening) as (cluster, found):
+        connection = opened(inventory, quiet=quiet, without=without, gone=gone, confirm=confirm)
+        async with with_snapshot(options.required_snapshot("restore", snapshot, place), connection) as (
+            cluster,
+            source,
+        ):
             make = partial(planning.make_plan, strategy=strategy, tool=etcdutl, every_name=diff, take_over=take_over)
-            planned = await make(cluster, found, frozenset(override or ()), inventory)
-            made = planned.plan
+            planned = await make(cluster, source, frozenset(override or ()), inventory)
+            restore_plan = planned.plan
             if dry_run:
                 with cluster.reporter.suspended():
-                    print_dry_run(made, _restore_command(made, found.address, identity), inventory, as_json, verbose)
+                    print_dry_run(
+                        restore_plan,
+                        _restore_command(restore_plan, source.address, identity),
+                        inventory,
+                        as_json,
+                        verbose,
+                    )
                 return
-            await confirm_plan(cluster, made, confirm, verbose, planned.rows if diff else ())
-            await confirm_destroyed(cluster, made.inventory.left_out, destroyed)
-            ended = await execute.run_plan(
-                cluster, made, snapshot=found.path, answers=options.answers(volumes_done), limit=limit_rate
+            await confirm_plan(cluster, restore_plan, confirm, verbose, planned.rows if diff else ())
+            await confirm_destroyed(cluster, restore_plan.inventory.left_out, destroyed)
+            completed = await execute.run_plan(
+                cluster, restore_plan, snapshot=source.path, answers=options.answers(volumes_done), limit=limit_rate
             )
-        print_ended(ended, inventory, as_json=as_json)
+        print_ended(completed, inventory, as_json=as_json)
 
     run_command(work, inventory)
 
@@ -200,7 +215,7 @@ def apply(
     verbose: options.Verbose = 0,
     quiet: options.Quiet = False,
 ) -> None:
-    """Run a saved plan; refuse it if it is stale or used.
+    """Run a saved plan, unless it is stale or already used.
 
     Example: orchestrator apply restore.plan --confirm prod-1
     """
@@ -209,27 +224,34 @@ def apply(
 
     async def work() -> None:
         async with opened(
-            inventory or made.inventory, quiet=quiet, without=without, gone=made.inventory.gone, confirm=confirm
+            inventory or restore_plan.inventory,
+            quiet=quiet,
+            without=without,
+            gone=restore_plan.inventory.gone,
+            confirm=confirm,
         ) as cluster:
-            await saved_plan.refuse_stale(cluster, made)
-            await confirm_plan(cluster, made, confirm, verbose)
-            await confirm_destroyed(cluster, made.inventory.left_out, destroyed)
-            ended = await execute.run_plan(cluster, made, answers=options.answers(volumes_done), limit=limit_rate)
-        print_ended(ended, where, as_json=as_json)
+            await saved_plan.refuse_stale(cluster, restore_plan)
+            await confirm_plan(cluster, restore_plan, confirm, verbose)
+            await confirm_destroyed(cluster, restore_plan.inventory.left_out, destroyed)
+            completed = await execute.run_plan(
+                cluster, restore_plan, answers=options.answers(volumes_done), limit=limit_rate
+            )
+        print_ended(completed, inventory_path, as_json=as_json)
 
     try:
-        made = saved_plan.read_plan(planfile)
+        restore_plan = saved_plan.read_plan(planfile)
     except UsageError as error:
         fail(error, inventory)
-    without = [host.name for host in (*made.inventory.left_out, *made.inventory.skipped)]
-    where = inventory or Path(made.inventory_path)
-    run_command(work, where)
+    without = [host.name for host in (*restore_plan.inventory.left_out, *restore_plan.inventory.skipped)]
+    inventory_path = inventory or Path(restore_plan.inventory_path)
+    run_command(work, inventory_path)
 
 
-def _restore_command(made: Plan, snapshot: str, identity: Path | None) -> NextStep:
+def _restore_command(restore_plan: Plan, snapshot: str, identity: Path | None) -> NextStep:
+    """Return the `restore` command that has the same options as the plan."""
     from orchestrator.app.restore.planning import check_options, method_options
 
-    extra = check_options(made.inventory, snapshot, made.overrides, made.undoes)
-    extra += method_options(made.strategy, made.tool)
+    extra = check_options(restore_plan.inventory, snapshot, restore_plan.overrides, restore_plan.undoes)
+    extra += method_options(restore_plan.strategy, restore_plan.tool)
     extra += ["--identity", str(identity)] if identity else []
     return suggest_command("restore", *extra)

@@ -1,4 +1,4 @@
-"""Runs under way and parts of a restore: resume, restart-workers, join."""
+"""The commands that continue a run or perform one part of a restore: `resume`, `restart-workers` and `join`."""
 
 from __future__ import annotations
 
@@ -32,18 +32,20 @@ def resume(
     verbose: options.Verbose = 0,
     quiet: options.Quiet = False,
 ) -> None:
-    """Continue an interrupted run. Another laptop shows its plan first, and asks you to confirm it.
+    """Continue an interrupted run.
+
+    If another laptop started the run, the command first shows the plan and asks you to confirm it.
 
     Example: orchestrator resume -i cluster.yml
     """
     from orchestrator.app.runs import execute
 
     async def work() -> None:
-        opening = opened(inventory, quiet=quiet, without=without, confirm=confirm, late=late)
-        async with with_any_snapshot(snapshot, opening) as (cluster, found):
+        connection = opened(inventory, quiet=quiet, without=without, confirm=confirm, late=late)
+        async with with_any_snapshot(snapshot, connection) as (cluster, source):
             await confirm_destroyed(cluster, cluster.inventory.left_out, destroyed)
-            path = found.path if found else None
-            ended = await execute.resume(
+            path = source.path if source else None
+            completed = await execute.resume(
                 cluster,
                 run,
                 snapshot=path,
@@ -51,7 +53,7 @@ def resume(
                 limit=limit_rate,
                 confirm=lambda plan: confirm_plan(cluster, plan, confirm, verbose),
             )
-        print_ended(ended, inventory, as_json=as_json)
+        print_ended(completed, inventory, as_json=as_json)
 
     run_command(work, inventory)
 
@@ -63,7 +65,7 @@ def restart_workers(
         str,
         typer.Option(
             metavar=options.NAME,
-            help="How: reboot, pods or services; default: the policy.",
+            help="reboot, pods or services; default: the policy.",
             callback=options.only("reboot", "pods", "services"),
             autocompletion=complete.one_of("reboot", "pods", "services"),
         ),
@@ -76,9 +78,10 @@ def restart_workers(
     verbose: options.Verbose = 0,
     quiet: options.Quiet = False,
 ) -> None:
-    """Restart the workers in batches. If a restore has workers left to restart, restarts only those, as it was planned.
+    """Restart the workers in batches.
 
-    `--restart pods` also ends the containers on masters that are older than the last restore.
+    If a restore still has workers to restart, only those are restarted, as that restore planned.
+    `--restart pods` also stops those containers on the masters that were started before the last restore.
 
     Example: orchestrator restart-workers -i cluster.yml
     """
@@ -89,14 +92,14 @@ def restart_workers(
             await confirm_destroyed(cluster, cluster.inventory.left_out, destroyed)
             unfinished = await workers.open_workers_run(cluster)
             if unfinished:
-                ended = await execute.resume(
+                completed = await execute.resume(
                     cluster, unfinished.run, confirm=lambda plan: confirm_plan(cluster, plan, confirm, verbose)
                 )
             else:
-                made = await workers.plan_workers(workers.with_restart(cluster, restart))
-                await confirm_plan(cluster, made, confirm, verbose)
-                ended = await execute.run_plan(cluster, made)
-        print_ended(ended, inventory, as_json=as_json)
+                workers_plan = await workers.plan_workers(workers.with_restart(cluster, restart))
+                await confirm_plan(cluster, workers_plan, confirm, verbose)
+                completed = await execute.run_plan(cluster, workers_plan)
+        print_ended(completed, inventory, as_json=as_json)
 
     run_command(work, inventory)
 
@@ -104,7 +107,7 @@ def restart_workers(
 @commands.command()
 def join(
     host: Annotated[
-        str, typer.Argument(help="Master whose member is new, or has failed.", autocompletion=complete.masters)
+        str, typer.Argument(help="Master whose etcd member is new or has failed.", autocompletion=complete.masters)
     ],
     inventory: options.Inventory,
     dry_run: options.DryRun = False,
@@ -116,9 +119,10 @@ def join(
     verbose: options.Verbose = 0,
     quiet: options.Quiet = False,
 ) -> None:
-    """Let one master's etcd join the others.
+    """Add one master's etcd to the running cluster.
 
-    It is new, was left out of a restore, or has failed. The others need a quorum; they keep serving.
+    Use it for a master that is new, was left out of a restore, or has failed. The other members need a quorum, and
+    they keep serving.
 
     Example: orchestrator join master-2 -i cluster.yml
     """
@@ -126,23 +130,23 @@ def join(
     from orchestrator.app.runs import execute
 
     async def work() -> None:
-        ended = None
+        completed = None
         async with opened(inventory, quiet=quiet, confirm=confirm, master=host) as cluster:
-            made = await joining.plan_join(cluster, host, frozenset(override or ()), etcd)
+            plan = await joining.plan_join(cluster, host, frozenset(override or ()), etcd)
             if not dry_run:
-                await confirm_plan(cluster, made, confirm, verbose)
-                ended = await execute.run_plan(cluster, made)
-                await joining.tell_result(cluster, made, host)
-        if ended:
-            print_ended(ended, inventory, as_json=as_json)
+                await confirm_plan(cluster, plan, confirm, verbose)
+                completed = await execute.run_plan(cluster, plan)
+                await joining.tell_result(cluster, plan, host)
+        if completed:
+            print_ended(completed, inventory, as_json=as_json)
         else:
-            print_dry_run(made, suggest_command("join", host), inventory, as_json, verbose)
+            print_dry_run(plan, suggest_command("join", host), inventory, as_json, verbose)
 
     run_command(work, inventory)
 
 
 commands.command(
     "reinit",
-    help="Replace one failed etcd member. This is another name of `join`.\n\n"
+    help="Replace one failed etcd member. This is an alias of `join`.\n\n"
     "Example: orchestrator reinit master-2 -i cluster.yml",
 )(join)

@@ -1,4 +1,4 @@
-"""The command `salvage`."""
+"""The `salvage` command, which builds a snapshot from a master's data directory."""
 
 from __future__ import annotations
 
@@ -18,17 +18,18 @@ commands = typer.Typer()
 @commands.command()
 def salvage(
     inventory: options.Inventory,
-    to: Annotated[Path, typer.Option("--to", metavar="FILE", help="File to create; its name ends in .db.")],
+    to: Annotated[Path, typer.Option("--to", metavar="FILE", help="File to create; must end in .db.")],
     only: Annotated[
-        str | None, typer.Option("--from", metavar="HOST", help="Take the data of this master, not of the best one.")
+        str | None, typer.Option("--from", metavar="HOST", help="Use this master's data instead of the most advanced.")
     ] = None,
     etcd: options.Etcd = None,
     host_timeout: options.HostTimeout = "",
     as_json: options.Json = False,
     quiet: options.Quiet = False,
 ) -> None:
-    """Make a snapshot of the masters' data without a quorum. It reads the data of the master whose log goes furthest,
-    and changes nothing in it.
+    """Make a snapshot from a master's data, without a quorum.
+
+    Reads the data of the master whose WAL is the most advanced, and does not modify it.
 
     Example: orchestrator salvage -i cluster.yml --to salvaged.db
     """
@@ -39,24 +40,24 @@ def salvage(
         if to.suffix != ".db":
             raise UsageError(f"the name of the file must end in .db: {to}")
         if to.exists():
-            raise UsageError(f"{to} exists already: choose another name")
+            raise UsageError(f"{to} already exists: choose another name")
         if etcd and not etcd.is_file():
             raise UsageError(f"--etcd {etcd} is not a file")
         async with opened(inventory, quiet=quiet) as cluster:
             if only:
-                cluster.inventory.host(only)
-            made = await salvaging.salvage(cluster, to, only, etcd)
+                cluster.inventory.host(only)  # rejects an unknown host
+            result = await salvaging.salvage(cluster, to, only, etcd)
         if as_json:
             from orchestrator.core.report.json_output import salvage_json
 
-            print_json(salvage_json(str(made.path), made.facts, made.candidates, made.failed, made.silent))
+            print_json(salvage_json(str(result.path), result.facts, result.candidates, result.failed, result.silent))
         else:
             from orchestrator.adapters.screen.pieces import print_pairs
             from orchestrator.adapters.screen.reporters import stdout
             from orchestrator.core.backups.salvage import salvage_lines
 
-            lines = salvage_lines(str(made.path), made.facts, made.candidates, made.failed, made.silent)
-            following = suggest_command("plan", "--snapshot", str(made.path)).line(str(inventory))
-            print_pairs(stdout(), (*lines, ("next", following)))
+            lines = salvage_lines(str(result.path), result.facts, result.candidates, result.failed, result.silent)
+            next_command = suggest_command("plan", "--snapshot", str(result.path)).line(str(inventory))
+            print_pairs(stdout(), (*lines, ("next", next_command)))
 
     run_command(work, inventory)

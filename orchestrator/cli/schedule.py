@@ -1,4 +1,4 @@
-"""The commands `backup schedule` and `backup status`."""
+"""The `backup schedule` and `backup status` commands."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from orchestrator.errors import OrchestratorError, UsageError
 def schedule(
     inventory: options.Inventory,
     every: Annotated[str, typer.Option("--every", metavar="PERIOD", help="Interval, such as 15m, 6h or 1d.")] = "6h",
-    on: Annotated[int, typer.Option("--on", metavar="N", min=1, help="Number of masters with backups.")] = 2,
+    on: Annotated[int, typer.Option("--on", metavar="N", min=1, help="Masters that take backups.")] = 2,
     keep: Annotated[
         int | None, typer.Option("--keep", metavar="N", min=1, help="Backups to keep on each master.")
     ] = 28,
@@ -25,11 +25,11 @@ def schedule(
         int | None, typer.Option("--keep-days", metavar="DAYS", min=1, help="Delete backups older than DAYS.")
     ] = None,
     folder: Annotated[
-        str, typer.Option("--folder", metavar="PATH", help="Folder for the backups on the masters.")
+        str, typer.Option("--folder", metavar="PATH", help="Directory for the backups on the masters.")
     ] = "",
     encrypt_to: options.EncryptTo = None,
     verify: Annotated[
-        str, typer.Option("--verify", metavar="PERIOD", help="Test-restore the newest backup, such as every 7d.")
+        str, typer.Option("--verify", metavar="PERIOD", help="Test-restore the newest backup this often, e.g. 7d.")
     ] = "",
     on_failure: Annotated[
         str, typer.Option("--on-failure", metavar="UNIT", help="Unit on the masters to start if a backup fails.")
@@ -44,7 +44,9 @@ def schedule(
     verbose: options.Verbose = 0,
     quiet: options.Quiet = False,
 ) -> None:
-    """Schedule backups on the masters with systemd timers. Shows first, as a diff, what changes on which master.
+    """Schedule backups on the masters with systemd timers.
+
+    First shows a diff of what will change on each master.
 
     Example: orchestrator backup schedule -i cluster.yml --every 6h --keep 28
     """
@@ -57,30 +59,30 @@ def schedule(
 
     async def work() -> None:
         if folder:
-            _refuse_odd(folder)
+            _check_directory(folder)
         unit = parse_unit(on_failure) if on_failure else ""
         if verify and encrypt_to:
             raise UsageError(
                 "--verify: masters cannot read encrypted backups; use `orchestrator fleet verify --identity`"
             )
-        ended, period, keys = None, parse_period(every), read_public_keys(encrypt_to or ())
+        completed, period, keys = None, parse_period(every), read_public_keys(encrypt_to or ())
         verify_s = parse_period(verify, weekly=True) if verify else 0
         async with opened(inventory, quiet=quiet) as cluster:
-            where = folder_of(cluster.inventory.cluster, folder)
-            terms = None if remove else Terms(period, on, where, keep, keep_days, unit, keys, verify_s)
-            found = await schedules.plan_schedule(cluster, terms, inventory)
+            directory = folder_of(cluster.inventory.cluster, folder)
+            terms = None if remove else Terms(period, on, directory, keep, keep_days, unit, keys, verify_s)
+            planned = await schedules.plan_schedule(cluster, terms, inventory)
             if not as_json:
-                print_lines(stdout(), found.diffs)
-            if found.plan and not dry_run:
-                await confirm_plan(cluster, found.plan, confirm, verbose)
-                ended = await execute.run_plan(cluster, found.plan)
-        if ended:
-            print_ended(ended, inventory, as_json=as_json)
+                print_lines(stdout(), planned.diffs)
+            if planned.plan and not dry_run:
+                await confirm_plan(cluster, planned.plan, confirm, verbose)
+                completed = await execute.run_plan(cluster, planned.plan)
+        if completed:
+            print_ended(completed, inventory, as_json=as_json)
         elif as_json:
             from orchestrator.core.report.json_output import schedule_json
 
-            print_json(schedule_json(found.diffs))
-        elif not found.plan:
+            print_json(schedule_json(planned.diffs))
+        elif not planned.plan:
             print_lines(stdout(), ("nothing to change: the schedule is already in place",))
 
     run_command(work, inventory)
@@ -96,13 +98,15 @@ def status(
         str, typer.Option("--critical-after", metavar="PERIOD", help="Age for CRITICAL with --nagios.")
     ] = "1d",
     prometheus: Annotated[
-        Path | None, typer.Option("--prometheus", metavar="FILE", help="Write metrics for node_exporter's textfiles.")
+        Path | None, typer.Option("--prometheus", metavar="FILE", help="Write metrics to a node_exporter textfile.")
     ] = None,
     host_timeout: options.HostTimeout = "",
     as_json: options.Json = False,
     quiet: options.Quiet = False,
 ) -> None:
-    """Show the scheduled backups of every master. Prints the last good one, its age and size, and failures.
+    """Show the scheduled backups of every master.
+
+    Prints the last good backup with its age and size, and any failures.
 
     Example: orchestrator backup status -i cluster.yml --nagios --warn-after 12h
     """
@@ -115,42 +119,42 @@ def status(
 
     async def work() -> None:
         try:
-            await tell()
+            await report_status()
         except OrchestratorError as error:
             if not nagios:
                 raise
-            why = error.message.replace("|", "/")  # Nagios reads performance data after a bar
-            print_lines(stdout(), (f"ETCD BACKUP UNKNOWN - {why}",))
+            reason = error.message.replace("|", "/")  # Nagios treats the text after a `|` as performance data
+            print_lines(stdout(), (f"ETCD BACKUP UNKNOWN - {reason}",))
             raise typer.Exit(3) from error
 
-    async def tell() -> None:
+    async def report_status() -> None:
         async with opened(inventory, quiet=quiet or nagios) as cluster:
-            schedules_found, silent = await look_at_schedules(cluster)
+            schedules_by_host, unreachable = await look_at_schedules(cluster)
             name = cluster.inventory.cluster
-        found = schedule_status.statuses(schedules_found.values())
+        statuses = schedule_status.statuses(schedules_by_host.values())
         if prometheus:
-            is_up = {host.name: host.name in schedules_found for host in cluster.inventory.masters}
-            schedules.write_metrics(prometheus, schedule_status.prometheus(name, found, is_up))
+            is_up = {host.name: host.name in schedules_by_host for host in cluster.inventory.masters}
+            schedules.write_metrics(prometheus, schedule_status.prometheus(name, statuses, is_up))
         if nagios:
-            after = [parse_seconds(text) for text in (warn_after, critical_after)]
-            told = schedule_status.nagios(found, silent, warn_after_s=after[0], critical_after_s=after[1])
-            print_lines(stdout(), (told.line,))
-            raise typer.Exit(told.code)
+            warn_s, critical_s = parse_seconds(warn_after), parse_seconds(critical_after)
+            result = schedule_status.nagios(statuses, unreachable, warn_after_s=warn_s, critical_after_s=critical_s)
+            print_lines(stdout(), (result.line,))
+            raise typer.Exit(result.code)
         if as_json:
             from orchestrator.core.report.json_output import backup_status_json
 
-            print_json(backup_status_json(found, silent))
+            print_json(backup_status_json(statuses, unreachable))
         else:
-            print_pairs(stdout(), schedule_status.status_lines(found, silent))
+            print_pairs(stdout(), schedule_status.status_lines(statuses, unreachable))
 
     run_command(work, inventory)
 
 
-def _refuse_odd(folder: str) -> None:
-    """Raises UsageError for a path that would mean something else in a unit or in a shell."""
+def _check_directory(directory: str) -> None:
+    """Raise UsageError for a path with characters that are special in a systemd unit or in a shell."""
     from orchestrator.core.inventory.values import host_path
 
     try:
-        host_path(folder)
+        host_path(directory)
     except ValueError as error:
         raise UsageError(f"--folder: {error}") from error

@@ -1,4 +1,4 @@
-"""The command `schema`: the JSON Schema of each file, and of each document that a command prints with `--json`."""
+"""The `schema` command, which prints the JSON Schema of a file format or of a command's `--json` output."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ commands = typer.Typer()
 
 
 def names() -> list[str]:
-    """The names of all schemas, for the shell's completion."""
+    """Return the names of all schemas, for shell completion."""
     from orchestrator.app.schemas import schemas
 
     return sorted(schemas())
@@ -21,9 +21,13 @@ def names() -> list[str]:
 
 @commands.command()
 def schema(
-    name: Annotated[str, typer.Argument(help="inventory, saved-plan, or a document's kind.", autocompletion=names)],
+    name: Annotated[
+        str, typer.Argument(help="inventory, saved-plan, or the kind of a JSON output.", autocompletion=names)
+    ],
 ) -> None:
-    """Print the JSON Schema of a file or a document. For editors, and for programs that read `--json`.
+    """Print the JSON Schema of a file format or of JSON output.
+
+    Use it in editors, and in programs that read the output of `--json`.
 
     Example: orchestrator schema inventory > inventory.schema.json
     """
@@ -33,12 +37,12 @@ def schema(
 
         from orchestrator.app.schemas import schemas
 
-        known = schemas()
-        if name not in known:
+        builders = schemas()
+        if name not in builders:
             raise UsageError(
-                f"unknown schema {name!r} (expected one of: {', '.join(sorted(known))})",
+                f"unknown schema {name!r} (expected one of: {', '.join(sorted(builders))})",
                 suggest_external("orchestrator", "schema", "--help"),
             )
-        print(json.dumps(known[name](), indent=2, sort_keys=True), flush=True)
+        print(json.dumps(builders[name](), indent=2, sort_keys=True), flush=True)
 
     run_command(work)

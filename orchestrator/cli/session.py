@@ -1,4 +1,4 @@
-"""The begin of a command that asks hosts: opens the cluster's connections and a reporter."""
+"""Shared setup for commands that connect to hosts or read a snapshot."""
 
 from __future__ import annotations
 
@@ -30,23 +30,35 @@ async def opened(
     workers_later: bool = False,
     late: Collection[str] | None = None,
 ) -> AsyncIterator[Cluster]:
-    """The cluster, with a reporter, while the connections are open. What the laptop alone can refuse is refused before
-    the first login: a host that the inventory does not have, a ``master`` that is not one, a ``confirm`` that is not
-    the cluster's name."""
+    """Load the inventory, connect to its hosts, and yield the cluster with a progress reporter.
+
+    Arguments that can be checked locally are checked before the first login. If the command fails later, the error
+    is extended with the services that are down.
+
+    Args:
+        inventory: The inventory, its path, or None for the default file.
+        quiet: Whether to hide progress.
+        without: Hosts that are permanently lost (`--without`). They must be in the inventory.
+        gone: Lost etcd members that have no host in the inventory (`--gone`).
+        confirm: The value of `--confirm`. If given, it must be the cluster's name.
+        master: A host that the command will act on. If given, it must be a master.
+        workers_later: Whether to postpone connecting to the workers.
+        late: Masters that the run continues without for now (`--late`).
+    """
     from orchestrator.adapters.config.inventory_file import load_inventory
     from orchestrator.adapters.screen.reporters import make_reporter
     from orchestrator.app.session.cluster import open_cluster
 
-    left_out: list[str] = []
+    import_notes: list[str] = []
     if inventory is None or isinstance(inventory, Path):
-        inventory = load_inventory(inventory or Path(HERE), left_out.append)
+        inventory = load_inventory(inventory or Path(HERE), import_notes.append)
     inventory = inventory.leave_out(without or ()).without_members(gone or ())
     refuse_other_name(inventory.cluster, confirm)
     if master:
         inventory.master(master)
     with make_reporter(quiet=quiet) as reporter:
-        for sentence in left_out:
-            reporter.note(sentence)
+        for note in import_notes:
+            reporter.note(note)
         async with open_cluster(inventory, reporter, workers_later=workers_later, late=late or ()) as cluster:
             try:
                 yield cluster
@@ -60,23 +72,23 @@ async def opened(
 
 @asynccontextmanager
 async def with_any_snapshot(
-    snapshot: str | None, opening: AbstractAsyncContextManager[Cluster]
+    snapshot: str | None, connection: AbstractAsyncContextManager[Cluster]
 ) -> AsyncIterator[tuple[Cluster, Located | None]]:
     """Connect to the cluster, and yield it with the snapshot, or with None if no snapshot is named."""
     if snapshot:  # without a snapshot, `check` starts faster by not importing the readers
         from orchestrator.app.sources.access import with_snapshot
 
-        async with with_snapshot(snapshot, opening) as (cluster, source):
+        async with with_snapshot(snapshot, connection) as (cluster, source):
             yield cluster, source
     else:
-        async with opening as cluster:
+        async with connection as cluster:
             yield cluster, None
 
 
 def read_alone(
     snapshot: str, inventory: Path | None, *, quiet: bool
 ) -> AbstractContextManager[tuple[Located, Reporter]]:
-    """Open a snapshot for a command that connects to the cluster only if the file is on a host."""
+    """Open a snapshot for a command that needs no cluster. It connects to hosts only if the file is on one of them."""
     from orchestrator.adapters.screen.reporters import make_reporter
     from orchestrator.app.sources.access import standalone_snapshot
 

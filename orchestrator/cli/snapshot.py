@@ -1,4 +1,4 @@
-"""The commands about one snapshot file: they ask no host but one that the file lies on."""
+"""The `snapshot` commands. They connect to a host only to read a file that is stored there."""
 
 from __future__ import annotations
 
@@ -16,10 +16,10 @@ from orchestrator.errors import RefusedError
 commands = typer.Typer(
     name="snapshot",
     cls=CommandGroup,
-    help="Verify a snapshot file, or look into it. Changes nothing.",
+    help="Verify a snapshot file or inspect its contents. Changes nothing.",
     no_args_is_help=True,
 )
-DEFAULT_TOKEN = "etcd-cluster"  # noqa: S105 - etcd's own default, and no secret
+DEFAULT_TOKEN = "etcd-cluster"  # noqa: S105 - etcd's default cluster token, not a secret
 
 
 @commands.command("verify")
@@ -30,7 +30,9 @@ def verify(
     as_json: options.Json = False,
     quiet: options.Quiet = False,
 ) -> None:
-    """Read the whole file: its sha256 and every page. Exits 3 if anything is wrong, and says what and where.
+    """Verify a snapshot's sha256 and every page in it.
+
+    If the file is damaged, reports what is wrong and where, and exits with 3.
 
     Example: orchestrator snapshot verify backup.db
     """
@@ -39,16 +41,16 @@ def verify(
 
     def work() -> None:
         with read_alone(file, inventory, quiet=quiet) as (source, reporter):
-            found = inspection.verify_file(source, reporter)
+            verification = inspection.verify_file(source, reporter)
         if as_json:
             from orchestrator.core.backups.inspection import verification_json
 
-            print_json(verification_json(found))
+            print_json(verification_json(verification))
         else:
             from orchestrator.adapters.screen.snapshot_tables import print_verification
 
-            print_verification(stdout(), found)
-        if not found.is_whole:
+            print_verification(stdout(), verification)
+        if not verification.is_whole:
             raise RefusedError(
                 f"{file} is damaged or incomplete: take another backup, or copy this one again from where it was saved"
             )
@@ -71,7 +73,9 @@ def inspect(
     as_json: options.Json = False,
     quiet: options.Quiet = False,
 ) -> None:
-    """Show etcd's figures and the Kubernetes objects in the file. Predicts the HashKV after a restore.
+    """Show a snapshot's etcd statistics and Kubernetes objects.
+
+    Also predicts the HashKV after a restore.
 
     Example: orchestrator snapshot inspect backup.db --json
     """
@@ -80,20 +84,20 @@ def inspect(
 
     def work() -> None:
         with read_alone(file, inventory, quiet=quiet) as (source, reporter):
-            found = inspection.inspect_file(
+            details = inspection.inspect_file(
                 source, reporter, initial_cluster=initial_cluster, token=token, bump=bump_revision
             )
         if as_json:
-            print_json(found)
+            print_json(details)
         else:
             from orchestrator.adapters.screen.snapshot_tables import print_inspection
 
-            print_inspection(stdout(), found, time.time())
+            print_inspection(stdout(), details, time.time())
 
     run_alone(work)
 
 
 commands.command(
-    "status", help="Another name of `inspect`, as in etcdutl.\n\nExample: orchestrator snapshot status backup.db"
+    "status", help="An alias of `inspect`, named as in etcdutl.\n\nExample: orchestrator snapshot status backup.db"
 )(inspect)
 commands.add_typer(objects.commands)

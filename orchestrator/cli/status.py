@@ -1,4 +1,4 @@
-"""What is going on, and what was: `status`, `runs` and `report`."""
+"""The commands that show current and past runs: `status`, `runs` and `report`."""
 
 from __future__ import annotations
 
@@ -35,57 +35,62 @@ def status(
     ] = 0,
     quiet: options.Quiet = False,
 ) -> None:
-    """Show the open run and what to do next, or the last runs. Reads the markers on the hosts, from any laptop, and
-    changes nothing.
+    """Show the open run and what to do next, or the recent runs.
+
+    Reads the run's markers on the hosts, so it works from any laptop. Changes nothing.
 
     Example: orchestrator status -i cluster.yml
     """
-
     from asyncio import CancelledError
 
     async def work() -> None:
         async with opened(inventory, quiet=quiet, workers_later=True) as cluster:
-            before = await _show(cluster, inventory, run, as_json=as_json, verbose=verbose)
-            with suppress(CancelledError):  # Ctrl-C is how to leave
-                while watch and before and before.is_open:
+            previous = await _show_status(cluster, inventory, run, as_json=as_json, verbose=verbose)
+            with suppress(CancelledError):  # Ctrl-C is the normal way to stop watching
+                while watch and previous and previous.is_open:
                     await cluster.clock.sleep(WATCH_EVERY_S)
-                    before = await _show(cluster, inventory, run, as_json=as_json, verbose=verbose, before=before)
+                    previous = await _show_status(
+                        cluster, inventory, run, as_json=as_json, verbose=verbose, previous=previous
+                    )
 
     run_command(work, inventory)
 
 
-async def _show(
+async def _show_status(
     cluster: Cluster,
     inventory: Path,
     run: str | None,
     *,
     as_json: bool,
     verbose: int,
-    before: Outlook | None = None,
+    previous: Outlook | None = None,
 ) -> Outlook | None:
-    """Print the state of the run, or the last runs if none is open. With ``before``, only what is new."""
+    """Print the state of the run and return its outlook. If no run is open, print the recent runs and return None.
+
+    The text output is skipped if the outlook is the same as ``previous``.
+    """
     from orchestrator.adapters.screen.reporters import stdout
     from orchestrator.adapters.screen.run_tables import print_status
     from orchestrator.app.runs import listing
 
-    known = await listing.find_with_plan(cluster, run)
-    if known is None:
+    run_and_plan = await listing.find_with_plan(cluster, run)
+    if run_and_plan is None:
         await _show_runs(cluster, inventory, LAST_RUNS, as_json=as_json)
         return None
-    state, made = known
-    silent = tuple(sorted(cluster.opened.failures))
-    found, events = await listing.assess_run(cluster, state, made)
+    state, plan = run_and_plan
+    unreachable = tuple(sorted(cluster.opened.failures))
+    outlook, events = await listing.assess_run(cluster, state, plan)
     if as_json:
         from orchestrator.core.report.json_output import status_json
 
-        print_json(status_json(made, state.records, state.claims, found, events, state.undone_by, silent))
-    elif before is None or before.sentence != found.sentence:
-        shown = events if verbose else ()
+        print_json(status_json(plan, state.records, state.claims, outlook, events, state.undone_by, unreachable))
+    elif previous is None or previous.sentence != outlook.sentence:
+        shown_events = events if verbose else ()
         console = stdout()
-        if before and console.is_terminal:
+        if previous and console.is_terminal:
             console.clear()
-        print_status(console, made, state.records, state.claims, inventory, found, shown, silent)
-    return found
+        print_status(console, plan, state.records, state.claims, inventory, outlook, shown_events, unreachable)
+    return outlook
 
 
 @commands.command()
@@ -95,7 +100,7 @@ def runs(
     as_json: options.Json = False,
     quiet: options.Quiet = False,
 ) -> None:
-    """List all runs, and what can still be undone.
+    """List all runs, and which of them can still be undone.
 
     Example: orchestrator runs -i cluster.yml
     """
@@ -107,7 +112,8 @@ def runs(
     run_command(work, inventory)
 
 
-async def _show_runs(cluster: Cluster, inventory: Path, most: int | None, *, as_json: bool) -> None:
+async def _show_runs(cluster: Cluster, inventory: Path, limit: int | None, *, as_json: bool) -> None:
+    """Print the newest ``limit`` runs, or all runs if it is None, and the services that are down."""
     from orchestrator.adapters.screen.check_tables import print_down
     from orchestrator.adapters.screen.pieces import print_lines
     from orchestrator.adapters.screen.reporters import stdout
@@ -116,18 +122,18 @@ async def _show_runs(cluster: Cluster, inventory: Path, most: int | None, *, as_
     from orchestrator.app.runs.outage import down_in_cluster
     from orchestrator.core.report.runs import runs_json
 
-    found, down = await look_back(cluster, most), await down_in_cluster(cluster)
-    silent = tuple(sorted(cluster.opened.failures))
+    history, down = await look_back(cluster, limit), await down_in_cluster(cluster)
+    unreachable = tuple(sorted(cluster.opened.failures))
     if as_json:
-        print_json(runs_json(cluster.inventory.cluster, found, silent, down))
+        print_json(runs_json(cluster.inventory.cluster, history, unreachable, down))
         return
-    first = f"{'Last runs' if most else 'Runs'} on {cluster.inventory.cluster}"
-    first = f"No run is open. {first}" if most else first
-    title = f"{first}:" if found.runs or found.unreadable else f"{first}: none"
-    print_runs(stdout(), title, found, cluster.clock.time(), inventory, silent)
+    heading = f"{'Last runs' if limit else 'Runs'} on {cluster.inventory.cluster}"
+    heading = f"No run is open. {heading}" if limit else heading
+    title = f"{heading}:" if history.runs or history.unreadable else f"{heading}: none"
+    print_runs(stdout(), title, history, cluster.clock.time(), inventory, unreachable)
     print_down(stdout(), down)
-    if most:
-        print_lines(stdout(), ("", f"How the cluster is: {suggest_command('check').line(str(inventory))}"))
+    if limit:
+        print_lines(stdout(), ("", f"To check the cluster's health: {suggest_command('check').line(str(inventory))}"))
 
 
 @commands.command()
@@ -140,7 +146,9 @@ def report(
     as_json: options.Json = False,
     quiet: options.Quiet = False,
 ) -> None:
-    """Write the report of a run again: HTML, Markdown and JSON. From any laptop, by what the hosts know.
+    """Regenerate a run's report as HTML, Markdown and JSON.
+
+    Uses the records on the hosts, so it works from any laptop.
 
     Example: orchestrator report -i cluster.yml
     """
@@ -151,9 +159,9 @@ def report(
         from orchestrator.app.runs import reports
 
         async with opened(inventory, quiet=quiet) as cluster:
-            found, page = await reports.make_again(cluster, run)
+            run_report, page = await reports.make_again(cluster, run)
         if as_json:
-            print_json(found)
+            print_json(run_report)
         else:
             print_pairs(stdout(), tuple((path.suffix[1:], str(path)) for path in sorted(page.parent.glob("report.*"))))
 

@@ -1,4 +1,4 @@
-"""The standard streams of a command: closed ones, and readers that leave."""
+"""Protect a command from closed standard streams and from broken pipes."""
 
 from __future__ import annotations
 
@@ -8,50 +8,51 @@ import sys
 from typing import TextIO
 
 
-class _Patient(io.FileIO):
-    """A stream whose reader may leave (`| head`): the rest is dropped, and the command ends as it would have.
+class _PipeTolerantFile(io.FileIO):
+    """An output file that discards data after its reader exits (`| head`), so that the command finishes normally.
 
-    Results that a full disk refuses raise OSError once. What is still buffered then does not fail again at exit.
+    If standard output fails for another reason, such as a full disk, OSError is raised once. Later output is discarded,
+    so that the flush at exit does not fail again.
     """
 
     def write(self, data: object) -> int:
         try:
             return super().write(data)  # type: ignore[arg-type]
         except OSError as error:
-            is_left = isinstance(error, BrokenPipeError)
-            if is_left or self.fileno() == 1:
-                nowhere = os.open(os.devnull, os.O_WRONLY)
-                os.dup2(nowhere, self.fileno())
-                os.close(nowhere)
-            if not is_left:
+            is_broken_pipe = isinstance(error, BrokenPipeError)
+            if is_broken_pipe or self.fileno() == 1:
+                null_fd = os.open(os.devnull, os.O_WRONLY)
+                os.dup2(null_fd, self.fileno())
+                os.close(null_fd)
+            if not is_broken_pipe:
                 raise
             return len(memoryview(data).cast("B"))  # type: ignore[arg-type]
 
 
-def secure_streams() -> None:
-    """Open the standard streams that the caller closed, and let no reader that leaves end the command.
+def prepare_streams() -> None:
+    """Open any closed standard stream on the null device, and make the output streams tolerate broken pipes.
 
-    A closed stream's number would be given to the next file that is opened, for example the journal, and whatever is
-    printed would land there.
+    Otherwise the next file to be opened, such as the journal, would get the closed stream's descriptor, and printed
+    output would end up in that file.
     """
-    for number in range(3):
+    for fd in range(3):
         try:
-            os.fstat(number)
+            os.fstat(fd)
         except OSError:
-            os.open(os.devnull, os.O_RDWR)  # gets the lowest free number: this one
-    for name, number in (("stdout", 1), ("stderr", 2)):
+            os.open(os.devnull, os.O_RDWR)  # gets the lowest free descriptor, which is `fd`
+    for name, fd in (("stdout", 1), ("stderr", 2)):
         stream = getattr(sys, name)
         if stream is None or stream is getattr(sys, f"__{name}__"):
-            setattr(sys, name, _opened(number, stream))
+            setattr(sys, name, _reopen(fd, stream))
 
 
-def _opened(number: int, stream: TextIO | None) -> TextIO:
+def _reopen(fd: int, stream: TextIO | None) -> TextIO:
     if stream:
         stream.flush()
-    raw = _Patient(number, "w", closefd=False)
+    raw = _PipeTolerantFile(fd, "w", closefd=False)
     return io.TextIOWrapper(
         io.BufferedWriter(raw),
         encoding=stream.encoding if stream else "utf-8",
         errors=stream.errors if stream else "replace",
-        line_buffering=number == 2 or raw.isatty(),
+        line_buffering=fd == 2 or raw.isatty(),
     )

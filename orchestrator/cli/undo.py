@@ -1,4 +1,7 @@
-"""The commands that take a run back, or end it for good: they differ in their plans alone."""
+"""The `abort`, `rollback`, `finish` and `unlock` commands, which undo or close a run.
+
+They share one implementation, because only their plans differ.
+"""
 
 from __future__ import annotations
 
@@ -19,12 +22,12 @@ if TYPE_CHECKING:
 
 commands = typer.Typer()
 COMMANDS: dict[Kind, str] = {
-    "abort": "Undo a restore before its point of no return. Start what was stopped again, on the old data.",
-    "rollback": "Undo a restore after its point of no return. Stop all masters, put the old data back, start them.",
-    "finish": "Delete the old data and files that a proven run kept. The run can no longer be rolled back.",
-    "unlock": "Free the masters from a run that has stopped nothing. The laptop of that run must be silent.",
+    "abort": "Undo a restore before its point of no return. Restarts the stopped services on the old data.",
+    "rollback": "Undo a restore after its point of no return. Restarts all masters on their old data.",
+    "finish": "Delete the old data and files that a proven run kept. Afterwards, the run cannot be rolled back.",
+    "unlock": "Release the masters from a run that has stopped nothing. The run's heartbeat must be stale.",
 }
-"""Help texts by command."""
+"""The help text of each command."""
 
 _DEFAULT_RUNS = {
     "abort": "the open run",
@@ -35,7 +38,7 @@ _DEFAULT_RUNS = {
 
 
 def command_of(kind: Kind) -> Callable[..., None]:
-    """The command that takes a run back in that way."""
+    """Build the Typer command function for `abort`, `rollback`, `finish` or `unlock`."""
 
     def command(
         inventory: options.Inventory,
@@ -54,17 +57,17 @@ def command_of(kind: Kind) -> Callable[..., None]:
         from orchestrator.app.restore import undo as undoing
 
         async def work() -> None:
-            ended = None
+            completed = None
             async with opened(inventory, quiet=quiet, without=without, confirm=confirm) as cluster:
-                found = await undoing.plan_undo(cluster, kind, run, frozenset(override or ()))
+                planned = await undoing.plan_undo(cluster, kind, run, frozenset(override or ()))
                 if not dry_run:
-                    await confirm_plan(cluster, found.plan, confirm, verbose)
+                    await confirm_plan(cluster, planned.plan, confirm, verbose)
                     await confirm_destroyed(cluster, cluster.inventory.left_out, destroyed)
-                    ended = await undoing.carry_out(found, answers=options.answers(volumes_done))
-            if ended:
-                print_ended(ended, inventory, as_json=as_json)
+                    completed = await undoing.carry_out(planned, answers=options.answers(volumes_done))
+            if completed:
+                print_ended(completed, inventory, as_json=as_json)
             else:
-                print_dry_run(found.plan, _same_undo(found, run, without or ()), inventory, as_json, verbose)
+                print_dry_run(planned.plan, _real_run_command(planned, run, without or ()), inventory, as_json, verbose)
 
         run_command(work, inventory)
 
@@ -73,7 +76,7 @@ def command_of(kind: Kind) -> Callable[..., None]:
 
 
 def _signature(command: Callable[..., None], kind: Kind) -> inspect.Signature:
-    """Return the parameters that Typer sees: each undo has its own default run, and only a rollback has checks."""
+    """Return the signature that Typer sees: each command has its own default run, and only `rollback` has overrides."""
     signature = inspect.signature(command, eval_str=True)
     parameters = dict(signature.parameters)
     argument = typer.Argument(help=f"Run id; default: {_DEFAULT_RUNS[kind]}.", autocompletion=complete.runs)
@@ -83,12 +86,13 @@ def _signature(command: Callable[..., None], kind: Kind) -> inspect.Signature:
     return signature.replace(parameters=list(parameters.values()))
 
 
-def _same_undo(found: Undoing, run: str | None, without: Sequence[str]) -> NextStep:
-    """Return the command that carries out the undo of a dry run."""
-    flags = [word for name in found.plan.overrides for word in ("--override", name)]
+def _real_run_command(undoing: Undoing, run: str | None, without: Sequence[str]) -> NextStep:
+    """Return the command that performs the undo that a dry run has shown."""
+    flags = [word for name in undoing.plan.overrides for word in ("--override", name)]
     flags += [word for name in without for word in ("--without", name)]
-    named = () if found.others and not run else (found.plan.undoes,)  # a finish of a named run deletes less
-    return suggest_command(found.kind, *named, *flags)
+    # Without a run id, `finish` also deletes the files of earlier undos. Adding the id would thus change the plan.
+    named = () if undoing.others and not run else (undoing.plan.undoes,)
+    return suggest_command(undoing.kind, *named, *flags)
 
 
 for _kind, _summary in COMMANDS.items():

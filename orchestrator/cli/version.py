@@ -1,4 +1,4 @@
-"""The versions that matter in a bug report."""
+"""The `version` command, which prints the versions that a bug report needs."""
 
 from __future__ import annotations
 
@@ -21,15 +21,15 @@ def show_version() -> None:
 
 
 def versions() -> str:
-    """The program's version, then Python, the system and the packages: one line each."""
+    """Return the versions of the orchestrator, Python, the operating system and the main packages, one per line."""
     from orchestrator.adapters.build import this_release
 
     system = f"{platform.system()} {platform.release()} {platform.machine()}"
     lines = [f"orchestrator {this_release()}", f"python {platform.python_version()}", system]
-    return "\n".join((*lines, *(f"{name} {_version(name)}" for name in PACKAGES)))
+    return "\n".join((*lines, *(f"{name} {_package_version(name)}" for name in PACKAGES)))
 
 
-def _version(name: str) -> str:
+def _package_version(name: str) -> str:
     try:
         return version(name)
     except PackageNotFoundError:

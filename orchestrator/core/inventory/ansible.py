@@ -1,4 +1,4 @@
-"""Convert Ansible's inventories, as kubespray and others use them: each host's role, and how to log in.
+"""Convert an Ansible inventory, such as kubespray's, into a draft inventory with each host's role and SSH settings.
 
 Sources: the options of ansible-core's `ssh` connection plugin; the sample inventories of kubespray and kubeasz.
 """
@@ -19,26 +19,31 @@ from orchestrator.core.inventory.values import is_user_name
 from orchestrator.core.text import join_names
 from orchestrator.errors import UsageError
 
+# Patterns for the group names that stand for each role.
 CONTROL_PLANE = r"control_?planes?|masters?|controllers?"
 WORKERS = r"workers?|nodes?"
 ETCD = r"etcds?"
 _BASTIONS = r"bastions?"
 _SUFFIX = r"(_(nodes?|hosts?|servers?|ips?|addresses))?"
 _REFERENCE = re.compile(r"\{\{\s*(\w+)\s*\}\}")
-_MOST_SUBSTITUTIONS = 32
-_LONGEST_VALUE = 4096
-_WITHOUT_EFFECT = re.compile(
+_MAX_SUBSTITUTIONS = 32
+_MAX_VALUE_LENGTH = 4096
+_IRRELEVANT_VARIABLE = re.compile(
     r"ansible_(\w+_interpreter|(ssh_)?pipelining|group_priority|become|remote_tmp|managed|(scp|sftp)_\w+)"
 )
-_AS_WE_DO = {
+_SUPPORTED_VALUES = {
     "ansible_connection": ("ssh", "smart"),
     "ansible_become_method": ("sudo",),
     "ansible_become_user": ("root",),
 }
+"""Values that match what the orchestrator does anyway, and so need no translation."""
 
 
 def names_for_role(names: Iterable[str], role: str) -> list[str]:
-    """Return the names that mean a role. If some start with `kube` or `k8s`, the others belong to other software."""
+    """Return the group or output names that match ``role``, which is a pattern such as ``WORKERS_PATTERN``.
+
+    If some matching names start with `kube` or `k8s`, only those are returned: the others belong to other software.
+    """
     spellings = {name: name.lower().replace("-", "_") for name in names}
     for prefix in ("(kube|k8s|kubernetes)_?", ""):
         pattern = re.compile(f"{prefix}({role}){_SUFFIX}")
@@ -48,78 +53,92 @@ def names_for_role(names: Iterable[str], role: str) -> list[str]:
 
 
 def draft_of(inventory: Groups, name: str, distribution: str) -> tuple[Draft, tuple[str, ...]]:
-    """Return the inventory's draft, and a sentence for each unknown address. Raises UsageError without a master."""
-    control, etcd = _with_role(inventory, CONTROL_PLANE), _with_role(inventory, ETCD)
-    if not etcd and not control:
-        known = join_names(sorted(inventory.groups.keys() - {"all"}))
-        raise UsageError(f"no group names the masters (expected etcd or kube_control_plane; the file has {known})")
+    """Return the draft for an Ansible inventory, and a warning for each host whose address could not be resolved.
+
+    ``name`` is the cluster's name; if it is empty, a name is derived from the masters' names.
+    Raises UsageError if the inventory has no master.
+    """
+    control_plane, etcd = _hosts_with_role(inventory, CONTROL_PLANE), _hosts_with_role(inventory, ETCD)
+    if not etcd and not control_plane:
+        group_names = join_names(sorted(inventory.groups.keys() - {"all"}))
+        raise UsageError(
+            f"no group names the masters (expected etcd or kube_control_plane; the file has {group_names})"
+        )
     roles: dict[str, str] = {}
-    workers = _with_role(inventory, WORKERS)
-    for role, hosts in (("masters", etcd or control), ("api_servers", control), ("workers", workers)):
+    workers = _hosts_with_role(inventory, WORKERS)
+    for role, hosts in (("masters", etcd or control_plane), ("api_servers", control_plane), ("workers", workers)):
         roles |= {host: role for host in hosts if host not in roles}
     variables = inventory.variables()
     readers = {host: _HostReader(host, variables[host]) for host in roles}
     routes = {host: reader.route() for host, reader in readers.items()}
     # kubespray sends every connection through the host that is called `bastion`.
-    gates = [host for host in (*_with_role(inventory, _BASTIONS), "bastion") if host in variables and host not in roles]
-    if gates and all(len(route) == 1 for route in routes.values()):
-        readers[gates[0]] = _HostReader(gates[0], variables[gates[0]])
-        gate = readers[gates[0]].route()
-        routes = {host: (*gate, *route) for host, route in routes.items()}
+    bastion_names = [
+        host for host in (*_hosts_with_role(inventory, _BASTIONS), "bastion") if host in variables and host not in roles
+    ]
+    if bastion_names and all(len(route) == 1 for route in routes.values()):
+        readers[bastion_names[0]] = _HostReader(bastion_names[0], variables[bastion_names[0]])
+        bastion_route = readers[bastion_names[0]].route()
+        routes = {host: (*bastion_route, *route) for host, route in routes.items()}
     bastions = Bastions(roles)
     drafts = {host: replace(route[-1], jump=bastions.add(route[:-1])) for host, route in routes.items()}
-    aliases = _aliases(drafts)
+    aliases = _find_aliases(drafts)
 
-    def hosts_of(role: str) -> tuple[DraftHost, ...]:
+    def hosts_in(role: str) -> tuple[DraftHost, ...]:
         return tuple(draft for host, draft in drafts.items() if roles[host] == role and host not in aliases)
 
     draft = Draft(
-        cluster=name or cluster_name(hosts_of("masters")),
+        cluster=name or cluster_name(hosts_in("masters")),
         distribution=distribution,
         login=Login("", "", None),
         key="",
-        masters=hosts_of("masters"),
-        api_servers=hosts_of("api_servers"),
-        workers=hosts_of("workers"),
+        masters=hosts_in("masters"),
+        api_servers=hosts_in("api_servers"),
+        workers=hosts_in("workers"),
         bastions=bastions.hosts,
         left_out=(
             *(f"the host {alias}: it has the address of {host}" for alias, host in aliases.items()),
-            *_without_role(inventory, inventory.hosts.keys() - readers.keys() - _used_as_bastion(variables, bastions)),
-            *_settings_left_out(readers),
+            *_describe_hosts_without_role(
+                inventory, inventory.hosts.keys() - readers.keys() - _hosts_used_as_bastions(variables, bastions)
+            ),
+            *_describe_left_out_settings(readers),
         ),
     )
-    return draft.with_defaults(), tuple(reader.unknown for reader in readers.values() if reader.unknown)
+    return draft.with_defaults(), tuple(reader.address_warning for reader in readers.values() if reader.address_warning)
 
 
-def _with_role(inventory: Groups, role: str) -> list[str]:
+def _hosts_with_role(inventory: Groups, role: str) -> list[str]:
     groups = names_for_role(inventory.groups, role)
     return list(dict.fromkeys(host for group in groups for host in inventory.members(group)))
 
 
-def _aliases(hosts: Mapping[str, DraftHost]) -> dict[str, str]:
-    """Find second names of one machine, as when the groups of etcd and of the control plane each name it."""
-    first: dict[tuple[str, int, str], str] = {}
-    owners = {
-        name: first.setdefault((host.address.lower(), host.port or 22, host.jump), name) for name, host in hosts.items()
+def _find_aliases(hosts: Mapping[str, DraftHost]) -> dict[str, str]:
+    """Map each additional name of a machine to its first name.
+
+    A machine may have one name in the etcd group and another in the control plane group.
+    """
+    first_name_by_endpoint: dict[tuple[str, int, str], str] = {}
+    first_names = {
+        name: first_name_by_endpoint.setdefault((host.address.lower(), host.port or 22, host.jump), name)
+        for name, host in hosts.items()
     }
-    return {name: owner for name, owner in owners.items() if owner != name}
+    return {name: first_name for name, first_name in first_names.items() if first_name != name}
 
 
-def _used_as_bastion(variables: Mapping[str, Mapping[str, str]], bastions: Bastions) -> set[str]:
+def _hosts_used_as_bastions(variables: Mapping[str, Mapping[str, str]], bastions: Bastions) -> set[str]:
     addresses = {bastion.address for bastion in bastions.hosts}
-    return {host for host, own in variables.items() if own.get("ansible_host", host) in addresses}
+    return {host for host, host_variables in variables.items() if host_variables.get("ansible_host", host) in addresses}
 
 
-def _without_role(inventory: Groups, hosts: set[str]) -> Iterator[str]:
-    """Name each host that has no role, once, with its group."""
+def _describe_hosts_without_role(inventory: Groups, hosts: set[str]) -> Iterator[str]:
+    """Yield a note for each group that contains some of ``hosts``. Each host is mentioned only once."""
     for name in sorted(inventory.groups, key=lambda name: (name in ("all", "ungrouped"), name)):
         if members := [host for host in inventory.groups[name].hosts if host in hosts]:
             hosts = hosts.difference(members)
-            where = "no group" if name in ("all", "ungrouped") else f"the group {name}"
-            yield f"{', '.join(members)} (in {where}): no known role; add those that are Nodes under `workers`"
+            group_label = "no group" if name in ("all", "ungrouped") else f"the group {name}"
+            yield f"{', '.join(members)} (in {group_label}): no known role; add those that are Nodes under `workers`"
 
 
-def _settings_left_out(readers: Mapping[str, _HostReader]) -> Iterator[str]:
+def _describe_left_out_settings(readers: Mapping[str, _HostReader]) -> Iterator[str]:
     hosts: dict[tuple[str, str], list[str]] = {}
     for host, reader in readers.items():
         for setting, reason in reader.left_out.items():
@@ -129,18 +148,23 @@ def _settings_left_out(readers: Mapping[str, _HostReader]) -> Iterator[str]:
 
 
 class _HostReader:
-    """Translates the variables of one host, and records the settings that it leaves out, each with the reason."""
+    """A translator for the Ansible variables of one host.
+
+    Attributes:
+        left_out: The settings that could not be translated, each with the reason.
+        address_warning: Why the host's address could not be resolved, or an empty string.
+    """
 
     def __init__(self, name: str, variables: MutableMapping[str, str]) -> None:
         self.name = name
         self.left_out: dict[str, str] = {}
-        self.unknown = ""
-        own_names = {"inventory_hostname": name, "inventory_hostname_short": name.partition(".")[0]}
-        self._variables = ChainMap(own_names, variables)
-        self._read: set[str] = set()
+        self.address_warning = ""
+        magic_variables = {"inventory_hostname": name, "inventory_hostname_short": name.partition(".")[0]}
+        self._variables = ChainMap(magic_variables, variables)
+        self._used_variables: set[str] = set()
 
     def route(self) -> tuple[DraftHost, ...]:
-        """Return the host's bastions, the nearest first, and then the host."""
+        """Return the host's bastions, starting with the one nearest to the laptop, followed by the host itself."""
         options = self._ssh_options()
         user, port = take(options, "user"), take(options, "port")
         if user and not is_user_name(user):
@@ -160,30 +184,34 @@ class _HostReader:
             known_hosts=tuple(path for path in known_hosts if path not in ("/dev/null", "none")),
         )
         jumps = take_jumps(options, host.config)
-        self._record_rest(options)
+        self._record_untranslated(options)
         return (*jumps, host)
 
     def _address(self) -> str:
         address = self._value("ansible_ssh_host", "ansible_host")
         for name in ("ansible_ssh_host", "ansible_host"):
             if reason := self.left_out.get(name):
-                self.unknown = f"the address of {self.name}: {name} is {reason}; the host's name stands in for it"
-        if not address and not self.unknown and self._variables.get("ip"):
+                self.address_warning = (
+                    f"the address of {self.name}: {name} is {reason}; the host's name is used instead"
+                )
+        if not address and not self.address_warning and self._variables.get("ip"):
             self.left_out["ip"] = "without ansible_host, Ansible connects to the host's name"
         return address or self.name
 
     def _ssh_options(self) -> Options:
-        """Return the options of ssh, in the order in which Ansible passes them."""
-        words = self._words("ansible_ssh_args")
+        """Return the host's ssh options, in the order in which Ansible passes them."""
+        words = self._split_arguments("ansible_ssh_args")
         for flag, value in (
             ("-p", self._value("ansible_ssh_port", "ansible_port")),
             ("-l", self._value("ansible_ssh_user", "ansible_user")),
             ("-i", self._value("ansible_ssh_private_key_file", "ansible_private_key_file")),
         ):
             words += [flag, value] if value else []
-        return parse_options(words + self._words("ansible_ssh_common_args") + self._words("ansible_ssh_extra_args"))
+        return parse_options(
+            words + self._split_arguments("ansible_ssh_common_args") + self._split_arguments("ansible_ssh_extra_args")
+        )
 
-    def _words(self, name: str) -> list[str]:
+    def _split_arguments(self, name: str) -> list[str]:
         try:
             return shlex.split(self._value(name))
         except ValueError:
@@ -191,13 +219,16 @@ class _HostReader:
             return []
 
     def _value(self, *names: str) -> str:
-        """Return the first of these variables that is set, with `{{ NAME }}` resolved; empty if that fails."""
-        self._read.update(names)
+        """Return the first of these variables that is set, with each `{{ NAME }}` resolved.
+
+        If the value is encrypted or cannot be resolved, record the reason and return an empty string.
+        """
+        self._used_variables.update(names)
         name = next((name for name in names if self._variables.get(name)), "")
         value = self._variables.get(name, "")
-        for _ in range(_MOST_SUBSTITUTIONS):
+        for _ in range(_MAX_SUBSTITUTIONS):
             match = _REFERENCE.search(value)
-            if not match or not self._variables.get(match[1]) or len(value) > _LONGEST_VALUE:
+            if not match or not self._variables.get(match[1]) or len(value) > _MAX_VALUE_LENGTH:
                 break
             value = value[: match.start()] + self._variables[match[1]] + value[match.end() :]
         if VAULT in value:
@@ -209,15 +240,15 @@ class _HostReader:
             return value
         return ""
 
-    def _record_rest(self, options: Options) -> None:
+    def _record_untranslated(self, options: Options) -> None:
         for option in names_of(options):
             is_check = option.lower().startswith("stricthostkeychecking")
             reason = "host keys are always checked" if is_check else "set it in your ssh_config"
             self.left_out[f"the ssh option {option}"] = reason
         for name in self._variables:
-            if not name.startswith("ansible_") or name in self._read or _WITHOUT_EFFECT.fullmatch(name):
+            if not name.startswith("ansible_") or name in self._used_variables or _IRRELEVANT_VARIABLE.fullmatch(name):
                 continue
             if re.search(r"_pass(word|phrase)?$", name):
                 self.left_out[name] = "an inventory holds no passwords"
-            elif self._variables[name] not in _AS_WE_DO.get(name, ()):
+            elif self._variables[name] not in _SUPPORTED_VALUES.get(name, ()):
                 self.left_out[name] = "an inventory has no such setting"

@@ -1,4 +1,4 @@
-"""Parse Ansible's inventories into groups and variables: INI, YAML, and the JSON of `ansible-inventory --list`.
+"""Parse an Ansible inventory into groups and variables, from INI, YAML, or the JSON of `ansible-inventory --list`.
 
 Source: ansible-core 2.19, plugins/inventory/{__init__,ini,yaml}.py, inventory/helpers.py and vars/manager.py.
 """
@@ -21,19 +21,27 @@ from orchestrator.errors import UsageError
 
 MOST_GROUPS = 2_000
 MOST_ENTRIES = 100_000
-"""Of hosts and groups within groups, counting every repetition."""
+"""The limit on the hosts and child groups listed in all groups together, counting every repetition."""
 MOST_LEVELS = 50
 VAULT = "$ANSIBLE_VAULT"
+"""The text that marks a value as encrypted with ansible-vault."""
 _RANGE = re.compile(r"\[([0-9]{0,18}|[A-Za-z]):([0-9]{1,18}|[A-Za-z])(?::([1-9][0-9]{0,17}))?\]")
-_LONGEST_PATTERN = 300
+_MAX_PATTERN_LENGTH = 300
 
 Variables = dict[str, str]
-"""Variables as text. An empty text stands for null, and for a list or a mapping."""
+"""Ansible variables as strings. Null, lists and mappings become empty strings."""
 
 
 @dataclass(slots=True)
 class Group:
-    """One group: its own hosts, its child groups, and its variables from the inventory file and from `group_vars`."""
+    """One group of an Ansible inventory.
+
+    Attributes:
+        hosts: The group's direct hosts, as an ordered set.
+        children: The names of its child groups.
+        variables: Its variables from the inventory file.
+        file_variables: Its variables from the files in `group_vars`.
+    """
 
     hosts: dict[str, None] = field(default_factory=dict)
     children: list[str] = field(default_factory=list)
@@ -43,7 +51,14 @@ class Group:
 
 @dataclass(slots=True)
 class Groups:
-    """An inventory: its groups, each host's own variables, and the defaults from ansible.cfg."""
+    """A parsed Ansible inventory.
+
+    Attributes:
+        groups: The groups, by name.
+        hosts: Each host's own variables, by host name.
+        defaults: The variables that come from ansible.cfg.
+        entry_count: How many times a host has been added to a group, for the size limit.
+    """
 
     groups: dict[str, Group] = field(default_factory=lambda: {"all": Group()})
     hosts: dict[str, Variables] = field(default_factory=dict)
@@ -51,7 +66,7 @@ class Groups:
     entries: int = 0
 
     def group(self, name: str) -> Group:
-        """Return a group, and create it if it is new. Raises UsageError at the limit."""
+        """Return the named group, creating it if necessary. Raises UsageError if there are too many groups."""
         if name not in self.groups:
             _check_limit(len(self.groups), MOST_GROUPS, "groups")
             self.groups[name] = Group()
@@ -59,37 +74,41 @@ class Groups:
 
     def add_hosts(self, group: Group, pattern: str, variables: Variables) -> None:
         """Add the hosts of a pattern such as `node[01:03]:2222`. Raises UsageError."""
-        _check_limit(len(pattern), _LONGEST_PATTERN, "characters in a host's name")
+        _check_limit(len(pattern), _MAX_PATTERN_LENGTH, "characters in a host's name")
         names, port = _split_port(pattern)
-        for host in _expand(names):
+        for host in _expand_ranges(names):
             self.entries += 1
             _check_limit(self.entries, MOST_ENTRIES, "entries in groups")
-            # Ansible takes the port only from the line that names a host first.
+            # Ansible takes the port only from the first line that names a host.
             self.hosts.setdefault(host, {"ansible_port": port} if port else {}).update(variables)
             _check_limit(len(self.hosts), MOST_HOSTS, "hosts")
             group.hosts[host] = None
 
     def members(self, name: str) -> list[str]:
-        """Return the hosts of a group and of all groups below it."""
-        return list(dict.fromkeys(host for below in self._descendants(name, {}) for host in self.groups[below].hosts))
+        """Return the hosts of a group and of all its descendants."""
+        return list(dict.fromkeys(host for group in self._descendants(name, {}) for host in self.groups[group].hosts))
 
-    def _descendants(self, name: str, seen: dict[str, None]) -> dict[str, None]:
-        if name not in seen:
-            seen[name] = None
+    def _descendants(self, name: str, visited: dict[str, None]) -> dict[str, None]:
+        if name not in visited:
+            visited[name] = None
             for child in self.groups[name].children:
-                self._descendants(child, seen)
-        return seen
+                self._descendants(child, visited)
+        return visited
 
     def depths(self) -> dict[str, int]:
-        """Return each group's longest distance from `all`. Raises UsageError for a circle, and at the limits."""
+        """Return each group's longest distance from the group `all`.
+
+        Raises UsageError if the groups form a cycle or exceed a size limit.
+        """
         depths = dict.fromkeys(self.groups, 1) | {"all": 0}
         children = {child for group in self.groups.values() for child in group.children}
         pending: list[tuple[str, ...]] = [(name,) for name in self.groups if name not in children]
         reached: set[str] = set()
         entries = 0
         while pending:
-            *above, name = path = pending.pop()
-            if name in above:
+            path = pending.pop()
+            *ancestors, name = path
+            if name in ancestors:
                 raise UsageError(f"the group {name} is among its own children")
             entries += len(self.groups[name].children)
             _check_limit(entries, MOST_ENTRIES, "entries in groups, counting each repeated child group")
@@ -98,12 +117,16 @@ class Groups:
             depths[name] = max(depths[name], len(path) - (path[0] == "all"))
             pending += [(*path, child) for child in self.groups[name].children]
         if unreached := sorted(self.groups.keys() - reached):
-            raise UsageError(f"the children of these groups form a circle: {', '.join(unreached)}")
+            raise UsageError(f"the children of these groups form a cycle: {', '.join(unreached)}")
         return depths
 
     def variables(self) -> dict[str, ChainMap[str, str]]:
-        """Return each host's variables. A child group overrides its parents; among groups of one depth, the higher
-        `ansible_group_priority` wins, then the later name. `group_vars` override the file, and a host all groups."""
+        """Return the effective variables of each host.
+
+        A child group overrides its parents. Among groups of equal depth, the higher `ansible_group_priority` wins, and
+        then the name that sorts last. `group_vars` override the group variables in the inventory file, and a host's own
+        variables override those of all groups.
+        """
         depths = self.depths()
         memberships: dict[str, list[str]] = {host: ["all"] for host in self.hosts}
         for name in sorted(self.groups, key=lambda name: (depths[name], _priority(self.groups[name]), name)):
@@ -115,12 +138,16 @@ class Groups:
             layers = [self.groups[name].variables for name in names] + [self.groups[name].from_files for name in names]
             inherited[names] = {key: value for layer in layers for key, value in layer.items()}
         return {
-            host: ChainMap(own, inherited[tuple(memberships[host])], self.defaults) for host, own in self.hosts.items()
+            host: ChainMap(host_variables, inherited[tuple(memberships[host])], self.defaults)
+            for host, host_variables in self.hosts.items()
         }
 
 
 def read_groups(text: str, data: object) -> Groups:
-    """Parse an inventory of any format; ``data`` is its content if it is YAML or JSON. Raises UsageError."""
+    """Parse an Ansible inventory in any format. Raises UsageError.
+
+    ``data`` is the parsed content of ``text`` if the file is YAML or JSON.
+    """
     inventory = Groups()
     if isinstance(data, Mapping):
         for name, body in data.items():
@@ -131,14 +158,14 @@ def read_groups(text: str, data: object) -> Groups:
                 inventory.hosts[host] |= as_variables(variables)
     else:
         _read_sections(inventory, text)
-    inventory.depths()
+    inventory.depths()  # rejects cycles and excessive nesting
     for entries in accumulate(len(inventory.members(name)) for name in inventory.groups):
         _check_limit(entries, MOST_ENTRIES, "entries in groups, counting the hosts of child groups")
     return inventory
 
 
 def as_variables(value: object) -> Variables:
-    """Convert a mapping of YAML or JSON to variables."""
+    """Convert a YAML or JSON mapping to variables."""
     return {str(name): _as_text(item) for name, item in as_mapping(value).items()}
 
 
@@ -148,9 +175,9 @@ def _as_text(value: object) -> str:
     return "" if value is None or isinstance(value, list) else str(value)
 
 
-def _check_limit(number: int, limit: int, what: str) -> None:
+def _check_limit(number: int, limit: int, unit: str) -> None:
     if number > limit:
-        raise UsageError(f"the inventory exceeds the limit of {limit:,} {what}")
+        raise UsageError(f"the inventory exceeds the limit of {limit:,} {unit}")
 
 
 def _priority(group: Group) -> int:
@@ -159,28 +186,28 @@ def _priority(group: Group) -> int:
 
 
 def _read_group(inventory: Groups, name: str, body: object) -> None:
-    """Add a group of the YAML format, and the groups that are written within it."""
+    """Add a group in the YAML format, and the groups that are nested in it."""
     group = inventory.group(name)
     for key, value in as_mapping(body).items():
         if key == "vars":
             group.variables |= as_variables(value)
         elif key == "hosts":
-            for pattern, variables in _by_name(value).items():
+            for pattern, variables in _as_name_mapping(value).items():
                 inventory.add_hosts(group, str(pattern), as_variables(variables))
         elif key == "children":
-            for child, child_body in _by_name(value).items():
+            for child, child_body in _as_name_mapping(value).items():
                 group.children.append(str(child))
                 _read_group(inventory, str(child), child_body)
 
 
-def _by_name(value: object) -> Mapping[str, object]:
+def _as_name_mapping(value: object) -> Mapping[str, object]:
     if isinstance(value, list):
         return dict.fromkeys(map(str, value))
     return {value: None} if isinstance(value, str) else as_mapping(value)
 
 
 def _read_sections(inventory: Groups, text: str) -> None:
-    """Add the groups of the INI format. An error has the line's number but not its text, which may hold a password."""
+    """Add the groups of an INI file. Errors give a line's number but not its text, which may contain a password."""
     group, kind = inventory.group("ungrouped"), "hosts"
     lines = text.splitlines()
     _check_limit(len(lines), MOST_ENTRIES, "lines")
@@ -192,13 +219,13 @@ def _read_sections(inventory: Groups, text: str) -> None:
                 group, kind = inventory.group(section[1]), section[2] or "hosts"
             _read_line(inventory, group, kind, "" if section else line)
         except ValueError as error:
-            raise UsageError(f"cannot read the line {number}: {error}") from error
+            raise UsageError(f"cannot read line {number}: {error}") from error
 
 
 def _read_line(inventory: Groups, group: Group, kind: str, line: str) -> None:
-    """Add one line of a section; an empty line checks only the section's kind. Raises ValueError."""
+    """Add one line of a section. For an empty line, only check the section's kind. Raises ValueError."""
     if kind not in ("hosts", "children", "vars") or (line.startswith("[") and line.endswith("]")):
-        raise ValueError("expected [GROUP], [GROUP:children] or [GROUP:vars], without blanks")
+        raise ValueError("expected [GROUP], [GROUP:children] or [GROUP:vars], without spaces")
     if not line:
         return
     if kind == "children":
@@ -206,13 +233,13 @@ def _read_line(inventory: Groups, group: Group, kind: str, line: str) -> None:
         inventory.group(child)
         group.children.append(child)
     elif kind == "vars":
-        group.variables.update([_assignment(line)])
+        group.variables.update([_split_assignment(line)])
     else:
         pattern, *words = shlex.split(line, comments=True) if re.search(r"[\"'#\\]", line) else line.split()
-        inventory.add_hosts(group, pattern, dict(map(_assignment, words)))
+        inventory.add_hosts(group, pattern, dict(map(_split_assignment, words)))
 
 
-def _assignment(text: str) -> tuple[str, str]:
+def _split_assignment(text: str) -> tuple[str, str]:
     """Parse `NAME=VALUE`. Ansible reads the value as a Python literal if it is one. Raises ValueError."""
     name, equals, value = (part.strip() for part in text.partition("="))
     if not equals:
@@ -235,7 +262,7 @@ def _split_port(pattern: str) -> tuple[str, str]:
     return match[1][1:-1] if is_bracketed else match[1], match[2]
 
 
-def _expand(pattern: str) -> Iterator[str]:
+def _expand_ranges(pattern: str) -> Iterator[str]:
     """Expand every range: `[01:03]`, `[a:c]`, `[1:9:2]`. Raises UsageError."""
     match = _RANGE.search(pattern)
     if not match:
@@ -254,4 +281,4 @@ def _expand(pattern: str) -> Iterator[str]:
     else:
         raise UsageError(f"invalid range in {pattern!r} (expected two numbers or two letters, the lower one first)")
     for item in items:
-        yield from _expand(pattern[: match.start()] + item + pattern[match.end() :])
+        yield from _expand_ranges(pattern[: match.start()] + item + pattern[match.end() :])

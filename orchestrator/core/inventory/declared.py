@@ -1,4 +1,7 @@
-"""The inventory file as declared: one pydantic model per mapping."""
+"""The pydantic models of the inventory file as the operator writes it, one for each kind of mapping.
+
+The class docstrings and field descriptions are published in the JSON Schema and in the reference.
+"""
 
 from __future__ import annotations
 
@@ -29,8 +32,11 @@ from orchestrator.core.inventory.values import (
 
 
 class Sudo(StrEnum):
-    """How to become root. auto: root needs nothing; other users try `sudo -n`, then the host's own password.
-    password: the same, but all such hosts share one password."""
+    """How to become root.
+
+    With `auto`, a user other than root tries `sudo -n`, and then sudo with a password for that host. `password` does
+    the same, but all hosts with this setting share one password. `never` does not use sudo.
+    """
 
     AUTO = "auto"
     NEVER = "never"
@@ -38,29 +44,32 @@ class Sudo(StrEnum):
 
 
 class Volumes(StrEnum):
-    """Persistent volumes before the start: pause for the operator, or leave them unchanged."""
+    """Whether a restore pauses for the operator to restore the persistent volumes, or leaves them unchanged."""
 
     PAUSE = "pause"
     NONE = "none"
 
 
 class LateMaster(StrEnum):
-    """If a master does not come up with the others: wait for it, or let the others serve if they are a quorum."""
+    """Whether to wait for a master that does not start with the others, or let them serve if they are a quorum."""
 
     WAIT = "wait"
     QUORUM = "quorum"
 
 
 class HookPlace(StrEnum):
-    """Where a hook runs: once, on the laptop that runs the command, or on every master, as root."""
+    """Where a hook runs: once on the operator's laptop, or as root on every master."""
 
     LAPTOP = "laptop"
     MASTERS = "masters"
 
 
 class Restart(StrEnum):
-    """How a worker is restarted after the restore: the machine, its services with the containers of its pods or without
-    them, or not at all."""
+    """How a worker is restarted after the restore.
+
+    `reboot` reboots the machine. `pods` restarts its services and the containers of its pods. `services` restarts only
+    the services. `none` restarts nothing.
+    """
 
     REBOOT = "reboot"
     PODS = "pods"
@@ -81,7 +90,7 @@ class Units(_Model):
         "containerd", description="The container runtime. Default: the one that runs the host's pods."
     )
     runtime_socket: UnitName = Field("docker.socket", description="The socket that can start the runtime.")
-    etcd: UnitName = Field("etcd", description="etcd, if it is a unit (systemd, kubeadm).")
+    etcd: UnitName = Field("etcd", description="etcd, if it runs as a unit (distributions systemd and kubeadm).")
     api_server: UnitName = Field(
         "kube-apiserver", description="The API server (distribution systemd), if a unit runs it."
     )
@@ -92,26 +101,29 @@ class Units(_Model):
 
 
 class Paths(_Model):
-    """Paths on the hosts. Each is absolute, without `.`, `..`, blanks or a slash at its end."""
+    """Paths on the hosts. Each must be absolute, without `.`, `..`, spaces or a trailing slash."""
 
-    state: HostPath = Field("/var/lib/orchestrator", description="The orchestrator's own folder.")
-    kublr: HostPath = Field("/opt/kublr/bin/kublr", description="Kublr's program.")
-    manifests: HostPath = Field("/etc/kubernetes/manifests", description="Folder of the static pods' manifests.")
+    state: HostPath = Field("/var/lib/orchestrator", description="The orchestrator's state directory.")
+    kublr: HostPath = Field("/opt/kublr/bin/kublr", description="The Kublr binary.")
+    manifests: HostPath = Field("/etc/kubernetes/manifests", description="Directory of the static pod manifests.")
     data: HostPath | None = Field(None, description="etcd's data volume. Default: found on the host.")
     hosts: HostPath = Field("/etc/hosts", description="The hosts file.")
-    units: HostPath = Field("/etc/systemd/system", description="systemd's unit folder, for drop-ins.")
+    units: HostPath = Field("/etc/systemd/system", description="systemd's unit directory, for drop-ins.")
     certificates: HostPath | None = Field(
         None, description="Root of etcd's certificates. Default: found in the manifest."
     )
     kubeconfig: HostPath = Field(
         "/etc/kubernetes/admin.conf",
-        description="A kubeconfig on hosts with an API server, with certificate or token, for the proof of the API. "
+        description="A kubeconfig with a certificate or token, used on hosts with an API server to verify the API. "
         "If the default is missing, another one on the host is used.",
     )
 
 
 class Settings(_Model):
-    """How to reach a host and where things are on it. Its own settings override its group's, these the defaults."""
+    """How to reach a host, and the names of its units and paths.
+
+    A host's own settings override those of its group, which override the defaults.
+    """
 
     port: Port | None = Field(None, description="TCP port of sshd. Default: from ssh_config, else 22.")
     user: UserName | None = Field(None, description="Login name. Default: from ssh_config, else the laptop's user.")
@@ -160,12 +172,12 @@ class WorkerPolicy(_Model):
         description="reboot, pods (restart the kubelet and every container), services (the kubelet alone), or none.",
     )
     max_failures: WholeNumber = Field(
-        0, ge=0, description="Number of failed workers after which no more batches start."
+        0, ge=0, description="Number of failed workers to tolerate. If more fail, no further batch starts."
     )
     ready_timeout_s: WholeNumber = Field(600, ge=1, description="Seconds that a worker may take to become Ready again.")
 
     def batch_size(self, workers: int) -> int:
-        """Return the number of hosts per batch among ``workers``: a percentage rounds down, but never below 1."""
+        """Return the batch size for this number of workers. A percentage is rounded down, but never below 1."""
         if isinstance(self.batch, int):
             return self.batch
         return max(1, workers * int(self.batch.removesuffix("%")) // 100)
@@ -181,12 +193,10 @@ class VolumesHook(_Model):
         description="laptop: once, on the laptop. masters: on every master at the same time, as root."
     )
     undo: Argv | None = Field(
-        None, description="Program that undoes the hook in an abort or a rollback. Default: you are asked to do it."
+        None, description="Program that undoes the hook in an abort or a rollback. Default: you are asked to undo it."
     )
-    timeout_s: WholeNumber = Field(3600, ge=1, description="Seconds after which the hook, or its undo, is killed.")
-    rerunnable: Truth = Field(
-        False, description="true: the hook, or its undo, may run again when its result is unknown."
-    )
+    timeout_s: WholeNumber = Field(3600, ge=1, description="Seconds after which the hook or its undo is killed.")
+    rerunnable: Truth = Field(False, description="Whether the hook or its undo may run again if its result is unknown.")
 
 
 def _volumes_kind(value: object) -> str:
@@ -194,7 +204,7 @@ def _volumes_kind(value: object) -> str:
 
 
 class Policies(_Model):
-    """What the operator has decided in advance."""
+    """Decisions that the operator makes in advance."""
 
     volumes: (
         Annotated[
@@ -211,18 +221,18 @@ class Policies(_Model):
     workers: WorkerPolicy = Field(default_factory=WorkerPolicy, description="How to restart the workers.")
     late_master: LateMaster = Field(
         LateMaster.WAIT,
-        description="What a manual restore does if a master does not answer during the outage: wait for it, or let "
-        "the others serve if they are a quorum. `resume` restores it later.",
+        description="What a manual restore does if a master is unreachable during the outage: wait for it, or let "
+        "the others serve if they are a quorum. `resume` restores that master later.",
     )
     notify: Argv | None = Field(
         None,
-        description="Program on your laptop that runs when an attempt at a run has ended. ORCHESTRATOR_REPORT is the "
+        description="Program on your laptop that runs after each attempt of a run. ORCHESTRATOR_REPORT is the "
         "path of the report (JSON).",
     )
     bump_revision: Bump = Field(
         "auto",
-        description="By how much a manual restore raises the revision, so that clients list again: a number, or off. "
-        "auto: 1000000000 if the etcd tools of all masters can do it.",
+        description="How much a manual restore raises the revision, so that clients relist: a number, or off. "
+        "auto: 1000000000 if the etcd tools of all masters support it.",
     )
 
 
@@ -240,5 +250,5 @@ class InventoryDocument(_Model):
     workers: Group | None = Field(None, description="The other nodes of the cluster.")
     bastions: Group | None = Field(None, description="Hosts to connect through (SSH jump hosts).")
     api_servers: Group | None = Field(
-        None, description="Hosts with an API server but without an etcd member; not with kublr."
+        None, description="Hosts with an API server but no etcd member. Not allowed with kublr."
     )

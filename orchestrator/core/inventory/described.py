@@ -1,6 +1,6 @@
-"""Clusters as the files of other tools describe them: which tool's a file is, and the hosts that it names. Pure.
+"""Build a draft inventory from a list of Kubernetes Nodes or from the JSON of `terraform output`.
 
-Sources: Kubernetes' Node API; kubeone's page "Terraform Integration"; the configuration pages of RKE and k0sctl.
+Sources: Kubernetes' Node API; kubeone's page "Terraform Integration".
 """
 
 from __future__ import annotations
@@ -24,52 +24,56 @@ _MASTER_LABELS = ("node-role.kubernetes.io/control-plane", "node-role.kubernetes
 
 
 def draft_of_nodes(nodes: Iterable[Mapping[str, Any]], name: str, distribution: str) -> Draft:
-    """Return the draft for a list of Nodes, as the API server shows them. Raises UsageError without a master."""
+    """Return the draft for a list of Node objects from the API server. Raises UsageError if none is a master."""
     masters: list[DraftHost] = []
     workers: list[DraftHost] = []
     for node in nodes:
         labels = node["metadata"].get("labels") or {}
         group = masters if any(label in labels for label in _MASTER_LABELS) else workers
-        group.append(DraftHost(node["metadata"]["name"], _address(node) or node["metadata"]["name"]))
+        group.append(DraftHost(node["metadata"]["name"], _node_address(node) or node["metadata"]["name"]))
     if not masters:
-        raise UsageError("no Node has the label of a control plane: ask a master, with `orchestrator init USER@MASTER`")
-    return _draft(name, distribution, masters, workers)
+        raise UsageError("no Node has a control plane label: query a master with `orchestrator init USER@MASTER`")
+    return _make_draft(name, distribution, masters, workers)
 
 
-def _address(node: Mapping[str, Any]) -> str:
-    shown = {it["type"]: it["address"] for it in reversed(node["status"].get("addresses") or ())}
-    return str(shown.get("InternalIP") or shown.get("ExternalIP") or "")
+def _node_address(node: Mapping[str, Any]) -> str:
+    address_by_type = {entry["type"]: entry["address"] for entry in reversed(node["status"].get("addresses") or ())}
+    return str(address_by_type.get("InternalIP") or address_by_type.get("ExternalIP") or "")
 
 
 def draft_of_terraform(data: Mapping[str, Any], name: str, distribution: str) -> Draft:
-    """Return the draft for kubeone's output, or for lists of addresses under names such as `masters` and `workers`.
-    Raises UsageError without a master."""
+    """Return the draft for Terraform's output. Raises UsageError if it names no master.
+
+    The output is either in kubeone's format, or has lists of addresses under names such as `masters` and `workers`.
+    """
     values = {key: output["value"] for key, output in data.items()}
     if control := as_mapping(as_mapping(values.get(KUBEONE)).get("control_plane")):
-        return _draft_of_kubeone(control, values, name, distribution)
-    used = [names_for_role(values, role) for role in (ETCD, CONTROL_PLANE, WORKERS)]
-    etcd, control_plane, workers = ([host for key in keys for host in _hosts(values[key])] for keys in used)
+        return _draft_from_kubeone(control, values, name, distribution)
+    keys_by_role = [names_for_role(values, role) for role in (ETCD, CONTROL_PLANE, WORKERS)]
+    etcd, control_plane, workers = (
+        [host for key in keys for host in _output_hosts(values[key])] for keys in keys_by_role
+    )
     masters = etcd or control_plane
-    api_servers = _except(control_plane, masters)
-    others = [key for key in values if not any(key in keys for keys in used)]
+    api_servers = _without_addresses_of(control_plane, masters)
+    unused_keys = [key for key in values if not any(key in keys for keys in keys_by_role)]
     return replace(
-        _draft(name, distribution, masters, _except(workers, masters + api_servers)),
+        _make_draft(name, distribution, masters, _without_addresses_of(workers, masters + api_servers)),
         api_servers=tuple(api_servers),
         guess="the file does not name one",
-        left_out=tuple(f"the output {key}: no known role" for key in others),
+        left_out=tuple(f"the output {key}: no known role" for key in unused_keys),
     )
 
 
-def _except(hosts: list[DraftHost], others: list[DraftHost]) -> list[DraftHost]:
+def _without_addresses_of(hosts: list[DraftHost], others: list[DraftHost]) -> list[DraftHost]:
     addresses = {host.address for host in others}
     return [host for host in hosts if host.address not in addresses]
 
 
-def _draft_of_kubeone(
+def _draft_from_kubeone(
     control: Mapping[str, object], values: Mapping[str, object], name: str, distribution: str
 ) -> Draft:
     pools = {pool: as_mapping(hosts) for pool, hosts in as_mapping(values.get(_KUBEONE_WORKERS)).items()}
-    bastions = Bastions(host for pool in (control, *pools.values()) for host in _texts(pool.get("hostnames")))
+    bastions = Bastions(host for pool in (control, *pools.values()) for host in _as_strings(pool.get("hostnames")))
     masters = list(_kubeone_hosts(control, bastions))
     workers = [host for pool in pools.values() for host in _kubeone_hosts(pool, bastions)]
     left_out = [
@@ -81,49 +85,60 @@ def _draft_of_kubeone(
         for pool, hosts in {"control_plane": control, **pools}.items()
         if hosts.get("ssh_agent_socket") not in (None, "", "env:SSH_AUTH_SOCK")
     ]
-    draft = _draft(name or str(control.get("cluster_name") or ""), distribution, masters, workers)
+    draft = _make_draft(name or str(control.get("cluster_name") or ""), distribution, masters, workers)
     return replace(draft, bastions=bastions.hosts, left_out=tuple(left_out)).with_defaults()
 
 
 def _kubeone_hosts(pool: Mapping[str, object], bastions: Bastions) -> Iterator[DraftHost]:
-    """Yield the hosts of one pool. kubeone logs in to the bastion with the hosts' key, and by default their user."""
+    """Yield the hosts of one pool.
+
+    kubeone logs in to the bastion with the hosts' private key and, by default, with their user.
+    """
     settings = as_variables(pool)
     user, key = settings.get("ssh_user", ""), settings.get("ssh_private_key_file", "")
     jump = ""
     if address := settings.get("bastion"):
-        host_key, port = _host_key(settings.get("bastion_host_key", "")), _port(settings.get("bastion_port", ""))
+        host_key, port = _as_host_key(settings.get("bastion_host_key", "")), _as_port(settings.get("bastion_port", ""))
         jump = bastions.add([DraftHost(address, address, host_key, settings.get("bastion_user") or user, port, key)])
     columns = [
-        _texts(pool.get(column)) for column in ("hostnames", "public_address", "private_address", "ssh_hosts_keys")
+        _as_strings(pool.get(column)) for column in ("hostnames", "public_address", "private_address", "ssh_hosts_keys")
     ]
     for name, public, private, host_key in zip_longest(*columns, fillvalue=""):
         if address := public or private or name:
             yield DraftHost(
-                name or address, address, _host_key(host_key), user, _port(settings.get("ssh_port", "")), key, jump
+                name or address,
+                address,
+                _as_host_key(host_key),
+                user,
+                _as_port(settings.get("ssh_port", "")),
+                key,
+                jump,
             )
 
 
-def _texts(value: object) -> list[str]:
+def _as_strings(value: object) -> list[str]:
     return [str(item or "") for item in value] if isinstance(value, list) else []
 
 
-def _port(text: str) -> int | None:
+def _as_port(text: str) -> int | None:
     return int(text) or None if text.isdecimal() else None
 
 
-def _host_key(text: str) -> str:
+def _as_host_key(text: str) -> str:
     return text.strip() if is_host_key(text.strip()) else ""
 
 
-def _hosts(value: object) -> Iterator[DraftHost]:
-    """Yield hosts by name, or addresses alone."""
+def _output_hosts(value: object) -> Iterator[DraftHost]:
+    """Yield the hosts of one output, which is a mapping of names to addresses, a list of addresses, or one address."""
     if isinstance(value, Mapping):
         yield from (DraftHost(str(name), str(address)) for name, address in value.items())
     else:
-        yield from (DraftHost(address, address) for address in _texts([value] if isinstance(value, str) else value))
+        yield from (
+            DraftHost(address, address) for address in _as_strings([value] if isinstance(value, str) else value)
+        )
 
 
-def _draft(name: str, distribution: str, masters: list[DraftHost], workers: list[DraftHost]) -> Draft:
+def _make_draft(name: str, distribution: str, masters: list[DraftHost], workers: list[DraftHost]) -> Draft:
     if not masters:
         raise UsageError("the file names no master")
     cluster = name or cluster_name(tuple(masters))

@@ -1,8 +1,8 @@
-"""A document that a person wrote: its values, the place of each, and its faults.
+"""A parsed YAML document with the position of each value, and error messages that point to those positions.
 
-A YAML 1.1 reader guesses: ``no`` becomes false, ``022`` becomes 18, ``1:30`` becomes 90. Here a scalar stays the
-text that was written (`Scalar`), and the receiving model decides: `as_text` refuses what other readers would not
-take as text, `as_whole_number` refuses everything except plain decimal digits.
+A YAML 1.1 parser guesses types: ``no`` becomes false, ``022`` becomes 18, and ``1:30`` becomes 90. Here a scalar keeps
+the text that was written (`Scalar`), and the model that receives it decides on the type. `as_text` rejects what other
+parsers would not read as text, and `as_whole_number` rejects everything except plain decimal digits.
 """
 
 import difflib
@@ -22,25 +22,29 @@ from orchestrator.formats import NEWER
 
 Path = tuple[str | int, ...]
 
-_NO_PARTS = ("[key]", "[word]", "[hook]")
-"""Names of a union's choices, which pydantic adds to a fault's path: they are not keys of the document."""
+_PYDANTIC_PATH_TAGS = ("[key]", "[word]", "[hook]")
+"""Tags that pydantic adds to an error's path, for example for the alternatives of a union. They are not keys."""
 _WHOLE_NUMBER = re.compile(r"-?(0|[1-9][0-9]{0,17})")
 
 
 class Mark(NamedTuple):
-    """A place in a file; both numbers start at 1, as in editors."""
+    """A position in a file. Lines and columns start at 1, as in editors."""
 
     line: int
     column: int
 
 
 class Scalar(str):
-    """A scalar exactly as written. ``yaml_type``: how YAML 1.1 reads it (str, int, bool, timestamp)."""
+    """A YAML scalar, exactly as it was written.
+
+    Attributes:
+        yaml_type: The type that YAML 1.1 gives it, such as str, int, bool or timestamp.
+    """
 
     yaml_type: str
 
     def __new__(cls, text: str, yaml_type: str = "str") -> "Scalar":
-        """Create a scalar; quoted text is always of type str."""
+        """Create a scalar. Quoted text always has the type str."""
         scalar = super().__new__(cls, text)
         scalar.yaml_type = yaml_type
         return scalar
@@ -48,21 +52,28 @@ class Scalar(str):
 
 @dataclass(frozen=True, slots=True, order=True)
 class Fault:
-    """One fault at one place of a document. Faults sort by place."""
+    """A mistake in a document, with its position and its dotted key path. Faults sort by position."""
 
     mark: Mark
     path: str
     text: str
 
     def line(self, source: str) -> str:
-        """Format the fault: ``file:line:column path: what is wrong; what was probably meant``."""
-        where = f"{source}:{self.mark.line}:{self.mark.column}"
-        return f"{where} {self.path}: {self.text}" if self.path else f"{where} {self.text}"
+        """Format the fault as ``file:line:column path: message``, where ``source`` is the file's name."""
+        position = f"{source}:{self.mark.line}:{self.mark.column}"
+        return f"{position} {self.path}: {self.text}" if self.path else f"{position} {self.text}"
 
 
 @dataclass(frozen=True, slots=True)
 class MarkedDocument:
-    """Mappings, lists, `Scalar` and None, with the place of each key and each value by its path."""
+    """A parsed document that knows the position of each key and value.
+
+    Attributes:
+        data: The content, made of mappings, lists, `Scalar` values and None.
+        keys: The position of each key, by path.
+        values: The position of each value, by path.
+        faults: The mistakes that were found while the file was read.
+    """
 
     data: object
     keys: Mapping[Path, Mark] = field(default_factory=dict)
@@ -70,31 +81,34 @@ class MarkedDocument:
     faults: tuple[Fault, ...] = ()
 
     def fault(self, path: Path, text: str, *, at_key: bool = False) -> Fault:
-        """Return a fault at the value of ``path``, at its key, or at the nearest written key above."""
+        """Return a fault positioned at the value of ``path``, or at its key with ``at_key``.
+
+        If the file does not contain ``path``, the fault is positioned at the nearest parent key that it does contain.
+        """
         preferred = self.keys if at_key else self.values
         mark = preferred.get(path)
-        above = path
-        while mark is None and above:
-            above = above[:-1]
-            mark = self.keys.get(above)
+        parent = path
+        while mark is None and parent:
+            parent = parent[:-1]
+            mark = self.keys.get(parent)
         return Fault(mark or self.values.get((), Mark(1, 1)), dotted(path), text)
 
 
 def dotted(path: Path) -> str:
-    """Format a path: ``masters.hosts.master-1.host_key[0]``."""
-    shown = "".join(f"[{part}]" if isinstance(part, int) else f".{part}" for part in path)
-    return shown.removeprefix(".")
+    """Format a path, for example as ``masters.hosts.master-1.host_key[0]``."""
+    text = "".join(f"[{part}]" if isinstance(part, int) else f".{part}" for part in path)
+    return text.removeprefix(".")
 
 
-def did_you_mean(word: str, known: Iterable[str]) -> str:
-    """Return ``; did you mean "port"?`` or, if nothing is similar, the list of known words."""
-    words = list(known)
+def did_you_mean(word: str, choices: Iterable[str]) -> str:
+    """Return a suffix for an error message: ``; did you mean "port"?``, or all choices if none is similar."""
+    words = list(choices)
     return _suggestion(word, words) or (f"; known: {', '.join(words)}" if words else "")
 
 
 def _suggestion(word: str, words: list[str]) -> str:
-    near = difflib.get_close_matches(word, words, n=1) or difflib.get_close_matches(word.lower(), words, n=1)
-    return f'; did you mean "{near[0]}"?' if near else ""
+    matches = difflib.get_close_matches(word, words, n=1) or difflib.get_close_matches(word.lower(), words, n=1)
+    return f'; did you mean "{matches[0]}"?' if matches else ""
 
 
 def faults_error(source: str, faults: Iterable[Fault]) -> UsageError:
@@ -106,47 +120,52 @@ def faults_error(source: str, faults: Iterable[Fault]) -> UsageError:
 
 
 def meant_truth(value: object) -> str:
-    """Return `true` or `false` for a word that means one of them, else an empty text."""
+    """Return `true` or `false` for a word that means one of them, such as `yes` or `off`, or else an empty string."""
     word = str(value).lower()
-    return "true" if word in ("true", "yes", "on") else "false" if word in ("false", "no", "off") else ""
+    if word in ("true", "yes", "on"):
+        return "true"
+    return "false" if word in ("false", "no", "off") else ""
 
 
 def as_text(value: object) -> object:
-    """Pydantic validator: accept text that every YAML reader takes as text, or a decimal number.
+    """Accept text that every YAML parser reads as text, or a decimal number. This is a pydantic validator.
 
-    Raises ValueError for ``no``, ``2024-01-01``, ``1:30``, ``022``, ``1.10``... written without quotes.
+    Raises ValueError for unquoted values such as ``no``, ``2024-01-01``, ``1:30``, ``022`` and ``1.10``.
     """
     if not isinstance(value, Scalar):
         return value
-    decimal = value.yaml_type == "int" and _WHOLE_NUMBER.fullmatch(value)
-    if value.yaml_type == "str" or decimal:
+    is_decimal = value.yaml_type == "int" and _WHOLE_NUMBER.fullmatch(value)
+    if value.yaml_type == "str" or is_decimal:
         return str(value)
-    raise ValueError(f'{value} without quotes is {_yaml_reading(value)} in YAML; as text, write "{value}"')
+    raise ValueError(f'{value} without quotes is {_describe_yaml_type(value)} in YAML; as text, write "{value}"')
 
 
 def as_whole_number(value: object) -> object:
-    """Pydantic validator: accept decimal digits only. Raises ValueError that names the trap."""
+    """Accept only decimal digits. This is a pydantic validator.
+
+    Raises ValueError with an explanation of how YAML would read the value.
+    """
     if isinstance(value, bool):
-        raise ValueError("a truth value; expected a whole number")  # noqa: TRY004 - pydantic collects ValueError
+        raise ValueError("a boolean; expected a whole number")  # noqa: TRY004 - pydantic collects ValueError
     if not isinstance(value, str):
         return value
     if _WHOLE_NUMBER.fullmatch(value):
         return int(value)
     if re.fullmatch(r"0[0-9]+", value):
-        raise ValueError(f"{value} is {_yaml_reading(value)} in YAML; write {int(value)}")
+        raise ValueError(f"{value} is {_describe_yaml_type(value)} in YAML; write {int(value)}")
     if re.fullmatch(r"[0-9]+(_[0-9]+)+", value):
-        raise ValueError(f"{value} is not the same number to every YAML reader; write {value.replace('_', '')}")
-    raise ValueError(f"{value} is {_yaml_reading(value)}; expected a whole number")
+        raise ValueError(f"{value} is not the same number to every YAML parser; write {value.replace('_', '')}")
+    raise ValueError(f"{value} is {_describe_yaml_type(value)}; expected a whole number")
 
 
-def _yaml_reading(text: str) -> str:
-    """Return how a YAML 1.1 reader interprets a plain scalar, with its article."""
+def _describe_yaml_type(text: str) -> str:
+    """Describe how a YAML 1.1 parser reads an unquoted scalar, for example as "a date"."""
     if re.fullmatch(r"0[0-7]+", text):
         return f"an octal number ({int(text, 8)})"
     if re.fullmatch(r"[0-9]+(:[0-5]?[0-9])+", text):
         return "a number in base 60"
     names = {
-        "bool": "a truth value",
+        "bool": "a boolean",
         "float": "a decimal fraction",
         "int": "a number in another notation",
         "null": "an empty value",
@@ -161,42 +180,42 @@ def model_faults(
     schema: Mapping[str, Any],
     synonyms: Mapping[str, str],
 ) -> Iterator[Fault]:
-    """Translate pydantic's errors into the operator's terms.
+    """Translate pydantic's validation errors into faults that an operator can understand.
 
-    ``schema`` is the JSON Schema of the model; it says what is known at a place. ``synonyms`` maps words that
-    people try to the key they mean.
+    ``schema`` is the model's JSON Schema, which supplies the valid keys and values at each path. ``synonyms`` maps
+    commonly tried keys to the correct ones.
     """
-    unread = {fault.mark for fault in document.faults}
+    rejected_marks = {fault.mark for fault in document.faults}
     for detail in error.errors(include_url=False):
         at_key = detail["loc"][-1:] == ("[key]",)
-        path = tuple(part for part in detail["loc"] if part not in _NO_PARTS)
+        path = tuple(part for part in detail["loc"] if part not in _PYDANTIC_PATH_TAGS)
         kind = detail["type"]
         if kind == "too_short" and detail["input"]:
             continue  # pydantic counts only the valid entries, and the others have faults of their own
-        if detail["input"] is None and document.values.get(path) in unread:
-            continue  # the value is not empty: the reader has refused it
+        if detail["input"] is None and document.values.get(path) in rejected_marks:
+            continue  # the value only looks empty: the YAML reader rejected it and reported a fault
         if kind == "extra_forbidden":
-            yield document.fault(path, _unknown_key(path, schema, synonyms), at_key=True)
+            yield document.fault(path, _describe_unknown_key(path, schema, synonyms), at_key=True)
         elif kind == "missing":
             purpose = _schema_at(schema, path).get("description", "")
             yield document.fault(path, f"missing: {purpose}" if purpose else "missing", at_key=True)
         else:
-            yield document.fault(path, _describe(detail, _schema_at(schema, path)), at_key=at_key)
+            yield document.fault(path, _describe_value_error(detail, _schema_at(schema, path)), at_key=at_key)
 
 
-def _unknown_key(path: Path, schema: Mapping[str, Any], synonyms: Mapping[str, str]) -> str:
+def _describe_unknown_key(path: Path, schema: Mapping[str, Any], synonyms: Mapping[str, str]) -> str:
     key = str(path[-1])
-    known = _schema_at(schema, path[:-1]).get("properties", {})
+    valid_keys = _schema_at(schema, path[:-1]).get("properties", {})
     if "password" in key or key.endswith("_pass"):
         return "passwords are not allowed in the file; you are asked when one is needed"
-    meant = synonyms.get(key, key)
-    return f"unknown key{did_you_mean(meant if meant in known else key, known)}"
+    intended_key = synonyms.get(key, key)
+    return f"unknown key{did_you_mean(intended_key if intended_key in valid_keys else key, valid_keys)}"
 
 
-def _describe(detail: ErrorDetails, place: Mapping[str, Any]) -> str:
-    """Describe one of pydantic's value errors; its own words are kept if they help."""
+def _describe_value_error(detail: ErrorDetails, value_schema: Mapping[str, Any]) -> str:
+    """Describe one of pydantic's value errors, using pydantic's own message as the fallback."""
     kind, value, context = detail["type"], detail["input"], detail.get("ctx", {})
-    if correction := _correction(detail):
+    if correction := _suggest_correction(detail):
         return correction
     if value is None:
         return "is empty; set a value or delete the line"
@@ -205,7 +224,7 @@ def _describe(detail: ErrorDetails, place: Mapping[str, Any]) -> str:
     if kind == "literal_error" and detail["loc"] == ("format",) and str(value).isdecimal() and int(str(value)) > 1:
         return f"the file is in format {value}, {NEWER}"
     if kind in {"enum", "literal_error"}:
-        choices = [str(choice) for choice in place.get("enum", (place.get("const"),))]
+        choices = [str(choice) for choice in value_schema.get("enum", (value_schema.get("const"),))]
         return f"{value} is not one of {', '.join(choices)}{_suggestion(str(value), choices)}"
     shapes = {
         "model_type": "a mapping (key: value lines)",
@@ -223,11 +242,11 @@ def _describe(detail: ErrorDetails, place: Mapping[str, Any]) -> str:
     return f"{value}: {detail['msg'][:1].lower()}{detail['msg'][1:]}"
 
 
-def _correction(detail: ErrorDetails) -> str:
-    """Describe a fault with the corrected line, if the meaning is plain."""
-    *above, key = detail["loc"] or ("",)
+def _suggest_correction(detail: ErrorDetails) -> str:
+    """Return a message with the corrected line if the intent is obvious, or else an empty string."""
+    *parents, key = detail["loc"] or ("",)
     value = detail["input"]
-    if value is None and above[1:] == ["hosts"]:
+    if value is None and parents[1:] == ["hosts"]:
         return f"has no address; write `{key}: {{address: {key}}}`, or with its IP address"
     if key == "sudo" and meant_truth(value):
         return (
@@ -240,25 +259,25 @@ def _correction(detail: ErrorDetails) -> str:
 
 
 def _schema_at(schema: Mapping[str, Any], path: Path) -> dict[str, Any]:
-    """Return the part of a JSON Schema that describes ``path``; empty if the schema has no such place."""
-    place = _resolved(schema, schema)
+    """Return the part of a JSON Schema that describes ``path``, or an empty dictionary if there is none."""
+    subschema = _resolve_schema(schema, schema)
     for part in path:
-        below: object = place.get("items") if isinstance(part, int) else place.get("properties", {}).get(part)
-        if below is None:
-            below = next(iter(place.get("patternProperties", {}).values()), None)
-        if not isinstance(below, Mapping):
+        child: object = subschema.get("items") if isinstance(part, int) else subschema.get("properties", {}).get(part)
+        if child is None:
+            child = next(iter(subschema.get("patternProperties", {}).values()), None)
+        if not isinstance(child, Mapping):
             return {}
-        place = _resolved(schema, below)
-    return place
+        subschema = _resolve_schema(schema, child)
+    return subschema
 
 
-def _resolved(schema: Mapping[str, Any], place: Mapping[str, Any]) -> dict[str, Any]:
-    """Return ``place`` with its reference followed and, for a value of several kinds, all kinds except null merged."""
-    found = dict(place)
-    for choice in (*found.pop("anyOf", ()), *found.pop("oneOf", ())):
+def _resolve_schema(schema: Mapping[str, Any], subschema: Mapping[str, Any]) -> dict[str, Any]:
+    """Return ``subschema`` with its `$ref` resolved and the non-null alternatives of a union merged into it."""
+    merged = dict(subschema)
+    for choice in (*merged.pop("anyOf", ()), *merged.pop("oneOf", ())):
         if choice.get("type") != "null":
-            found = {**_resolved(schema, choice), **found}
-    reference = found.pop("$ref", None)
+            merged = {**_resolve_schema(schema, choice), **merged}
+    reference = merged.pop("$ref", None)
     if reference is None:
-        return found
-    return {**schema["$defs"][reference.rpartition("/")[2]], **found}
+        return merged
+    return {**schema["$defs"][reference.rpartition("/")[2]], **merged}

@@ -1,7 +1,4 @@
-"""What the first inventory of a cluster says: `draft_text` writes it. Pure.
-
-The first inventory of a cluster, as `init` writes it. Pure.
-"""
+"""The draft of a cluster's first inventory, and its rendering as the YAML file that `init` writes."""
 
 from __future__ import annotations
 
@@ -15,18 +12,22 @@ from jinja2 import DictLoader, Environment, StrictUndefined
 
 from orchestrator.core.inventory.login import Login
 
-_NO_NAME = re.compile(r"[^A-Za-z0-9._-]+")
-_GENERIC = re.compile(
+_INVALID_NAME_CHARACTERS = re.compile(r"[^A-Za-z0-9._-]+")
+_GENERIC_NAME = re.compile(
     r"(masters?|control|controllers?|planes?|cp|etcd|nodes?|servers?|hosts?|vm|ip|kubernetes|kube|k8s|cluster"
     r"|orchestrator|inventory|[-_.0-9])*[a-z]?",
     re.IGNORECASE,
 )
-"""Names that fit every cluster, so that typing one to confirm a restore proves nothing."""
+"""Matches names that could belong to any cluster. Typing such a name to confirm a restore would prove nothing."""
 
 
 @dataclass(frozen=True, slots=True)
 class DraftHost:
-    """A host as an inventory names it; ``host_key`` is the fingerprint that the operator has confirmed, if any."""
+    """A host in a draft. The fields correspond to the inventory's keys, and empty ones are not written.
+
+    Attributes:
+        host_key: The host key or fingerprint to pin, if the operator confirmed one or the imported file has one.
+    """
 
     name: str
     address: str
@@ -41,14 +42,17 @@ class DraftHost:
 
 
 class Bastions:
-    """Collects the bastions of a draft, each once, under names that no other host has."""
+    """A collection of a draft's bastions, which stores each once and gives it a name that no other host has."""
 
-    def __init__(self, taken: Iterable[str]) -> None:
-        self._taken = {name_for(name) for name in taken}
+    def __init__(self, taken_names: Iterable[str]) -> None:
+        self._taken = {name_for(name) for name in taken_names}
         self._names: dict[DraftHost, str] = {}
 
     def add(self, route: Iterable[DraftHost]) -> str:
-        """Add a chain of bastions, the nearest first. Return the name of the last one; empty for an empty chain."""
+        """Add a chain of bastions, starting with the one nearest to the laptop.
+
+        Return the name of the last bastion, or an empty string if the chain is empty.
+        """
         name = ""
         for hop in route:
             bastion = replace(hop, jump=name)
@@ -64,15 +68,21 @@ class Bastions:
 
     @property
     def hosts(self) -> tuple[DraftHost, ...]:
-        """The bastions, under their names."""
+        """The bastions, with their assigned names."""
         return tuple(replace(bastion, name=name) for bastion, name in self._names.items())
 
 
 @dataclass(frozen=True, slots=True)
 class Draft:
-    """The values of an inventory. ``login`` is how the operator has reached the first master, with ``key``, a file.
-    ``etcd`` is what starts etcd there, in words, if ``distribution`` does not say it. ``guess`` is why
-    ``distribution`` was chosen, if it is not known. ``left_out`` names what another tool's file has and this lacks."""
+    """The contents of an inventory that has not been written yet.
+
+    Attributes:
+        login: The default user and port: those with which the operator reached the first master, or that all share.
+        key: The default private key file.
+        etcd: A description of what starts etcd, if ``distribution`` does not imply it.
+        guess: Why ``distribution`` was chosen, if it is only a guess.
+        left_out: Notes on the parts of an imported file that the draft omits.
+    """
 
     cluster: str
     distribution: str
@@ -88,7 +98,7 @@ class Draft:
 
     @property
     def groups(self) -> Iterator[tuple[str, tuple[DraftHost, ...]]]:
-        """The groups that have hosts, by their keys in an inventory."""
+        """The non-empty groups, as pairs of the inventory key and the hosts."""
         for name in ("masters", "api_servers", "workers", "bastions"):
             if hosts := getattr(self, name):
                 yield name, hosts
@@ -99,11 +109,11 @@ class Draft:
         return (*self.masters, *self.api_servers, *self.workers, *self.bastions)
 
     def with_host_keys(self, keys: Mapping[str, str]) -> Draft:
-        """Return the same draft with these fingerprints, by host."""
+        """Return a copy with these host key fingerprints, which are keyed by host name."""
         return self.map_hosts(lambda host: replace(host, host_key=keys.get(name_for(host.name), host.host_key)))
 
     def map_hosts(self, change: Callable[[DraftHost], DraftHost]) -> Draft:
-        """Return the same draft with each host changed."""
+        """Return a copy in which ``change`` has been applied to every host."""
         return replace(
             self,
             masters=tuple(map(change, self.masters)),
@@ -113,7 +123,7 @@ class Draft:
         )
 
     def with_defaults(self) -> Draft:
-        """Move the user, the port and the key from the hosts to the defaults, each only if all hosts share it."""
+        """Return a copy in which any user, port or key that all hosts share is moved to the defaults."""
         first = self.masters[0]
         user = first.user if all(host.user == first.user for host in self.hosts) else ""
         port = first.port if all(host.port == first.port for host in self.hosts) else None
@@ -126,58 +136,63 @@ class Draft:
 
 
 def name_for(text: str) -> str:
-    """A name that an inventory accepts, as close to the text as possible."""
-    return _NO_NAME.sub("-", text).strip("-._") or "host"
+    """Return the valid inventory name that is closest to the text."""
+    return _INVALID_NAME_CHARACTERS.sub("-", text).strip("-._") or "host"
 
 
 def cluster_name(masters: tuple[DraftHost, ...]) -> str:
-    """A name for the cluster: what the names of its masters have in common, without numbers at the end."""
-    letters = zip(*(host.name.partition(".")[0] for host in masters), strict=False)
-    common = "".join(equal[0] for equal in takewhile(lambda each: len(set(each)) == 1, letters))
+    """Derive a cluster name from the common prefix of the masters' names, without trailing digits."""
+    columns = zip(*(host.name.partition(".")[0] for host in masters), strict=False)
+    common = "".join(column[0] for column in takewhile(lambda column: len(set(column)) == 1, columns))
     return name_for(common.rstrip("0123456789").rstrip("-_")) if common.strip("0123456789-_") else "cluster"
 
 
 def distinctive_name(draft: Draft, file_stem: str) -> str:
-    """Return a name that tells the cluster from others: the draft's, the new file's, or one with a master's address."""
+    """Return a cluster name that is not generic.
+
+    The candidates are the draft's name, the stem of the new file, and a name made from the first master's address.
+    """
     for name in (draft.cluster, file_stem):
-        if not _GENERIC.fullmatch(name):
+        if not _GENERIC_NAME.fullmatch(name):
             return name_for(name)
     return name_for(f"cluster-{draft.masters[0].address}")
 
 
 TEMPLATE = "inventory.yml"
-_PLAIN = re.compile(r"[A-Za-z/][A-Za-z0-9._/-]*|[0-9]+(\.[0-9]+){3}")
-_WORDS = ("y", "n", "yes", "no", "on", "off", "true", "false", "null")
-"""What YAML 1.1 reads as something other than text."""
+_PLAIN_SCALAR = re.compile(r"[A-Za-z/][A-Za-z0-9._/-]*|[0-9]+(\.[0-9]+){3}")
+_YAML_KEYWORDS = ("y", "n", "yes", "no", "on", "off", "true", "false", "null")
+"""Words that YAML 1.1 reads as a boolean or as null."""
 
 
 def text_of(draft: Draft, templates: Mapping[str, str]) -> str:
-    """Render the file, with comments. What hosts said is quoted as YAML needs it."""
+    """Render the draft as commented YAML. Values are quoted or escaped as needed, because they may come from hosts."""
     environment = Environment(  # noqa: S701 - this is YAML, not HTML
         loader=DictLoader(dict(templates)), undefined=StrictUndefined, trim_blocks=True, lstrip_blocks=True
     )
-    environment.filters |= {"yaml": _scalar, "name": name_for, "flow": _flow, "comment": _comment}
+    environment.filters |= {"yaml": _yaml_scalar, "name": name_for, "flow": _flow_mapping, "comment": _escape_comment}
     return environment.get_template(TEMPLATE).render(it=draft) + "\n"
 
 
-def _flow(host: DraftHost) -> str:
+def _flow_mapping(host: DraftHost) -> str:
     """Format a host's own settings as a mapping on one line."""
     texts = {key: getattr(host, key) for key in ("address", "node", "user", "key", "jump", "config")}
     lists = {"host_key": (host.host_key,) if host.host_key else (), "known_hosts": host.known_hosts}
-    pairs = [f"{key}: {_scalar(text)}" for key, text in texts.items() if text or key == "address"]
+    pairs = [f"{key}: {_yaml_scalar(text)}" for key, text in texts.items() if text or key == "address"]
     pairs += [f"port: {host.port}"] if host.port else []
-    pairs += [f"{key}: [{', '.join(map(_scalar, items))}]" for key, items in lists.items() if items]
+    pairs += [f"{key}: [{', '.join(map(_yaml_scalar, items))}]" for key, items in lists.items() if items]
     return "{" + ", ".join(pairs) + "}"
 
 
-def _comment(text: str) -> str:
+def _escape_comment(text: str) -> str:
     """Replace the characters that would end a comment."""
     return "".join(character if character.isprintable() else "?" for character in text)
 
 
-def _scalar(text: str) -> str:
-    """The text as a value of YAML, with quotes if it could be read as anything else: JSON's are YAML's, too."""
-    if _PLAIN.fullmatch(text) and text.lower() not in _WORDS:
+def _yaml_scalar(text: str) -> str:
+    """Format the text as a YAML scalar. If it could be misread, use JSON quoting, which is also valid YAML."""
+    if _PLAIN_SCALAR.fullmatch(text) and text.lower() not in _YAML_KEYWORDS:
         return text
-    # YAML has more line breaks than JSON, and forbids more characters.
-    return "".join(it if it.isprintable() else f"\\U{ord(it):08x}" for it in json.dumps(text, ensure_ascii=False))
+    # YAML treats more characters as line breaks than JSON does, and forbids more, so escape all unprintable ones.
+    return "".join(
+        char if char.isprintable() else f"\\U{ord(char):08x}" for char in json.dumps(text, ensure_ascii=False)
+    )

@@ -1,4 +1,4 @@
-"""The file of a fleet: which clusters there are, and what is done with their backups."""
+"""The fleet file, which lists many clusters and the policies for their backups."""
 
 from __future__ import annotations
 
@@ -16,29 +16,31 @@ from orchestrator.frozen import Frozen
 
 
 class BackupPolicy(Frozen):
-    """Where the backups of a cluster are, and how `fleet backup` takes them."""
+    """Where a cluster's backups are stored, and how `fleet backup` takes them."""
 
     backups: Line | None = Field(
         None,
-        description="Where the backups are: a folder, sftp:// or s3://. Default: where the masters' own schedules put "
-        "them.",
+        description="Location of the backups: a directory, sftp:// or s3://. Default: the directories of the "
+        "scheduled backups on the masters.",
     )
     keep: WholeNumber | None = Field(None, ge=1, description="Number of backups of each cluster to keep. Default: all.")
     compress: Literal["zstd", "gzip"] | None = Field(None, description="Compression of new backups.")
     encrypt_to: Lines = Field((), description="Public keys (age or SSH) that can decrypt new backups.")
     max_age: Period = Field(
-        86400, description="Age from which `fleet status` calls the newest backup too old. Default: 1d."
+        86400, description="Age at which `fleet status` reports the newest backup as too old. Default: 1d."
     )
 
 
 class ClusterGroup(BackupPolicy):
-    """Clusters with the same labels and the same place for their backups."""
+    """Clusters that share their labels and their backup location."""
 
     inventories: LaptopPaths = Field(
-        description="Their inventories: files, folders, or patterns such as prod-*.yml, relative to this file.",
+        description="Their inventories: files, directories, or patterns such as prod-*.yml, relative to this file.",
     )
-    labels: dict[Name, Name] = Field(default_factory=dict, description="Labels, to choose clusters with `--label`.")
-    zone: Name = Field("", description="With `--scheduler`: the resource of the Dask workers that reach them.")
+    labels: dict[Name, Name] = Field(default_factory=dict, description="Labels for selecting clusters with `--label`.")
+    zone: Name = Field(
+        "", description="With `--scheduler`: the Dask resource of workers that can reach these clusters."
+    )
 
 
 class FleetFile(Frozen):
@@ -51,22 +53,27 @@ class FleetFile(Frozen):
 
 
 def parse_fleet(document: MarkedDocument, source: str) -> FleetFile:
-    """Parse the file of a fleet. Raises UsageError with every fault, each `file:line:column path: what`."""
+    """Parse a fleet file. Raises UsageError that lists every fault as `file:line:column path: message`."""
     if document.data is None and document.faults:
         raise faults_error(source, document.faults)
     faults = [*document.faults]
     try:
-        found = FleetFile.model_validate(document.data)
+        fleet = FleetFile.model_validate(document.data)
     except ValidationError as error:
         faults += model_faults(error, document, FleetFile.model_json_schema(), {"inventory": "inventories"})
     if faults:
         raise faults_error(source, faults)
-    return found
+    return fleet
 
 
 @dataclass(frozen=True, slots=True)
 class FleetCluster:
-    """A cluster of a fleet: the path of its inventory, which nobody has read yet."""
+    """One cluster of a fleet.
+
+    Attributes:
+        inventory: The path of its inventory file, which has not been read yet.
+        zone: The Dask resource of the workers that can reach the cluster, if any.
+    """
 
     inventory: str
     policy: BackupPolicy
@@ -77,14 +84,16 @@ class FleetCluster:
 def choose_clusters(
     clusters: Iterable[FleetCluster], labels: Mapping[str, str], shard: str
 ) -> tuple[FleetCluster, ...]:
-    """The clusters with all these labels. With a shard `i/n`, every n-th of them, from the i-th on; the first is 0.
-    Raises UsageError."""
-    found = tuple(it for it in clusters if labels.items() <= it.labels.items())
-    if not found:
+    """Return the clusters that have all these labels.
+
+    A shard `i/n` selects every n-th of those clusters, starting at index i (counted from 0). Raises UsageError.
+    """
+    matching = tuple(cluster for cluster in clusters if labels.items() <= cluster.labels.items())
+    if not matching:
         raise UsageError("the fleet file has no cluster with all these labels")
     if not shard:
-        return found
+        return matching
     parts = re.fullmatch(r"([0-9]{1,6})/([1-9][0-9]{0,5})", shard)
     if not parts or int(parts[1]) >= int(parts[2]):
         raise UsageError(f"invalid shard {shard!r} (expected for example 0/4, 1/4, 2/4 or 3/4)")
-    return found[int(parts[1]) :: int(parts[2])]
+    return matching[int(parts[1]) :: int(parts[2])]

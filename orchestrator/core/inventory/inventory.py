@@ -1,8 +1,8 @@
-"""The inventory: a cluster as its operator declares it, and as the rest of the program sees it.
+"""The resolved inventory, which the rest of the program uses.
 
-The operator writes an `InventoryDocument`: settings for all hosts, for a group, for one host. The program uses the
-`Inventory`: each `Host` has every setting resolved key by key; the host's own overrides its group's, and that the
-defaults. No field holds a password: an inventory, and the plan that contains it, can be shown.
+The operator writes an `InventoryDocument`, with settings for all hosts, for a group, or for one host. In the
+`Inventory`, each `Host` has every setting resolved: the host's own value overrides its group's, which overrides the
+default. No field holds a password, so an inventory, and any plan that contains it, is safe to show.
 """
 
 from collections.abc import Collection
@@ -22,8 +22,8 @@ from orchestrator.errors import UsageError
 class Role(StrEnum):
     """The role of a host in the restore.
 
-    A master has an etcd member, an api host only an API server. A master that is lost, and that the operator
-    excludes, is left out, and such a worker is skipped; the file does not say so, the command does.
+    A `master` has an etcd member, and an `api` host has only an API server. The roles `left-out` and `skipped` do not
+    come from the inventory file: `--without` gives them to a lost master and to a lost worker, respectively.
     """
 
     MASTER = "master"
@@ -34,7 +34,7 @@ class Role(StrEnum):
     API = "api"
 
 
-_WITHOUT = {
+_ROLE_WHEN_EXCLUDED = {
     Role.MASTER: Role.LEFT_OUT,
     Role.LEFT_OUT: Role.LEFT_OUT,
     Role.WORKER: Role.SKIPPED,
@@ -53,10 +53,10 @@ class Host(Settings):
 
 
 class Inventory(_Model):
-    """The whole cluster, resolved; hosts in the order of the file, masters first.
+    """A cluster with all settings resolved. The hosts are in the order of the file, masters first.
 
-    ``gone`` are members that the running cluster lists and no host here runs, by name or peer URL: they are lost for
-    good. The file does not say so, the command does.
+    ``gone`` lists, by name or peer URL, the permanently lost etcd members that the running cluster still knows but that
+    have no host in the inventory. It comes from `--gone`, not from the file.
     """
 
     format: Literal[1]
@@ -77,12 +77,12 @@ class Inventory(_Model):
 
     @property
     def api_hosts(self) -> tuple[Host, ...]:
-        """The hosts with an API server but no etcd member: stopped, held and started together with the masters."""
+        """The hosts with an API server but no etcd member. They are stopped, held and started with the masters."""
         return self.of_role(Role.API)
 
     @property
     def stopped(self) -> tuple[Host, ...]:
-        """Every host whose services a restore stops."""
+        """The hosts whose services a restore stops."""
         return (*self.masters, *self.api_hosts)
 
     @property
@@ -92,21 +92,25 @@ class Inventory(_Model):
 
     @property
     def skipped(self) -> tuple[Host, ...]:
-        """The workers that are gone for good: nothing connects to them, and nothing waits for their Nodes."""
+        """The permanently lost workers: nothing connects to them or waits for their Nodes."""
         return self.of_role(Role.SKIPPED)
 
     def leave_out(self, names: Collection[str]) -> Self:
-        """Return the same cluster without these masters and workers. Raises UsageError for any other host."""
+        """Return a copy with these masters left out and these workers skipped. Raises UsageError for any other host."""
         for name in names:
-            if self.host(name).role not in _WITHOUT:
+            if self.host(name).role not in _ROLE_WHEN_EXCLUDED:
                 raise UsageError(f"{name} is neither a master nor a worker: only those can be left out")
         hosts = tuple(
-            host.model_copy(update={"role": _WITHOUT[host.role]}) if host.name in names else host for host in self.hosts
+            host.model_copy(update={"role": _ROLE_WHEN_EXCLUDED[host.role]}) if host.name in names else host
+            for host in self.hosts
         )
         return self.model_copy(update={"hosts": hosts})
 
     def without_members(self, names: Collection[str]) -> Self:
-        """Return the same cluster with these members gone. Raises UsageError for a host: ``leave_out`` is for those."""
+        """Return a copy in which these etcd members are marked as gone.
+
+        Raises UsageError for the name of a host in the inventory, which must be excluded with ``leave_out`` instead.
+        """
         for name in names:
             if name in {host.name for host in self.hosts}:
                 raise UsageError(f"{name} is a host of the inventory: a lost master is left out with --without {name}")
@@ -117,26 +121,26 @@ class Inventory(_Model):
         """The nodes to restart after the restore."""
         return self.of_role(Role.WORKER)
 
-    def with_restart(self, how: Restart) -> Self:
-        """Return the same cluster with another policy for the restart of its workers."""
-        workers = self.policies.workers.model_copy(update={"restart": how})
+    def with_restart(self, restart: Restart) -> Self:
+        """Return a copy in which the workers are restarted in this way."""
+        workers = self.policies.workers.model_copy(update={"restart": restart})
         return self.model_copy(update={"policies": self.policies.model_copy(update={"workers": workers})})
 
     @property
     def bastions(self) -> tuple[Host, ...]:
-        """The hosts that only lead to others."""
+        """The SSH jump hosts."""
         return self.of_role(Role.BASTION)
 
     def host(self, name: str) -> Host:
-        """Return the host of that name. Raises UsageError."""
+        """Return the host with this name. Raises UsageError if there is none."""
         for host in self.hosts:
             if host.name == name:
                 return host
-        guess = did_you_mean(name, (host.name for host in self.hosts))
-        raise UsageError(f"{name} is not a host of {self.cluster}{guess}")
+        hint = did_you_mean(name, (host.name for host in self.hosts))
+        raise UsageError(f"{name} is not a host of {self.cluster}{hint}")
 
     def master(self, name: str) -> Host:
-        """Return the master of that name. Raises UsageError."""
+        """Return the master with this name. Raises UsageError if there is none."""
         for host in self.masters:
             if host.name == name:
                 return host
@@ -144,9 +148,9 @@ class Inventory(_Model):
         raise UsageError(f"{name} is not a master of the inventory (expected one of {names})")
 
     def jumps(self, host: Host) -> tuple[Host, ...]:
-        """Return the bastions on the way to ``host``, the one nearest to the laptop first."""
-        way: list[Host] = []
+        """Return the bastions on the route to ``host``, starting with the one nearest to the laptop."""
+        route: list[Host] = []
         while host.jump is not None:
             host = self.host(host.jump)
-            way.insert(0, host)
-        return tuple(way)
+            route.insert(0, host)
+        return tuple(route)

@@ -1,4 +1,4 @@
-"""Recognise which tool a file with a cluster's hosts belongs to."""
+"""Recognise which other tool wrote a file that lists a cluster's hosts."""
 
 from __future__ import annotations
 
@@ -7,11 +7,11 @@ from collections.abc import Mapping
 from enum import StrEnum
 
 SECTION = re.compile(r"^[ \t]*\[([^:\]\s]+)(?::(\w+))?\][ \t\r]*(?:#.*)?$", re.MULTILINE)
-_OUR_KEYS = {"address", "jump", "host_key", "known_hosts", "sudo"}
+_NATIVE_HOST_KEYS = {"address", "jump", "host_key", "known_hosts", "sudo"}
 
 
 class Kind(StrEnum):
-    """Files that name a cluster's hosts, in words."""
+    """A kind of file in which another tool lists a cluster's hosts. The values are used in messages."""
 
     ANSIBLE = "an inventory of Ansible"
     KUBECONFIG = "a kubeconfig"
@@ -24,12 +24,15 @@ UNSUPPORTED = {
     Kind.RKE: "RKE runs etcd in a container of its own",
     Kind.K0SCTL: "k0s starts etcd itself",
 }
-"""Why this program cannot restore the clusters of these tools yet."""
+"""Why the orchestrator cannot restore the clusters of these tools."""
 
 
 def kind_of(text: str, data: object) -> Kind | None:
-    """Recognise a file; ``data`` is its content if it is YAML. None for our own inventories, and for all others."""
-    if isinstance(data, Mapping) and data and all(_is_output(it) for it in data.values()):
+    """Return the kind of a file, or None for an orchestrator inventory or an unknown format.
+
+    ``data`` is the parsed content of ``text`` if the file is YAML.
+    """
+    if isinstance(data, Mapping) and data and all(_is_terraform_output(value) for value in data.values()):
         return Kind.TERRAFORM
     if is_ansible(text, data):
         return Kind.ANSIBLE
@@ -44,31 +47,37 @@ def kind_of(text: str, data: object) -> Kind | None:
     return Kind.RKE if is_rke else None
 
 
-def _is_output(value: object) -> bool:
+def _is_terraform_output(value: object) -> bool:
     return isinstance(value, Mapping) and {"type", "value"} <= value.keys()
 
 
 def is_ansible(text: str, data: object) -> bool:
-    """Return whether a file is an Ansible inventory; ``data`` is its content if it is YAML."""
+    """Return whether a file is an Ansible inventory. ``data`` is the parsed content of ``text`` if the file is YAML."""
     if not isinstance(data, Mapping):
         return SECTION.search(text) is not None and not re.search(r"^(format|cluster|masters):", text, re.MULTILINE)
     if any(key in data and not isinstance(data[key], Mapping) for key in ("format", "cluster", "distribution")):
         return False
     if "all" in data or "_meta" in data:
         return True
-    if "defaults" in data or "policies" in data or any(_is_our_group(data.get(key)) for key in ("masters", "workers")):
+    if (
+        "defaults" in data
+        or "policies" in data
+        or any(_is_native_group(data.get(key)) for key in ("masters", "workers"))
+    ):
         return False
     return any(as_mapping(group).keys() & {"hosts", "children"} for group in data.values())
 
 
-def _is_our_group(group: object) -> bool:
-    """Return whether a group has something that Ansible would refuse, or would not take as an address."""
+def _is_native_group(group: object) -> bool:
+    """Return whether a group uses syntax of an orchestrator inventory that Ansible would reject or misread."""
     hosts = as_mapping(group).get("hosts")
     if isinstance(group, list) or isinstance(hosts, list) or "settings" in as_mapping(group):
         return True
-    return any(isinstance(host, str) or as_mapping(host).keys() & _OUR_KEYS for host in as_mapping(hosts).values())
+    return any(
+        isinstance(host, str) or as_mapping(host).keys() & _NATIVE_HOST_KEYS for host in as_mapping(hosts).values()
+    )
 
 
 def as_mapping(value: object) -> Mapping[str, object]:
-    """Return a mapping unchanged, and an empty one for any other value."""
+    """Return the value if it is a mapping, or else an empty mapping."""
     return value if isinstance(value, Mapping) else {}

@@ -1,4 +1,4 @@
-"""A login as people type it for ssh."""
+"""Parse an SSH destination of the form `[USER@]HOST[:PORT]`."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from orchestrator.errors import UsageError
 
-_FORM = re.compile(
+_LOGIN = re.compile(
     r"(?:ssh://)?(?:(?P<user>.+)@)?"
     r"(?:\[(?P<ipv6>[0-9A-Fa-f:.%\w]+)\]|(?P<host>[^@:\s\[\]]+|[0-9A-Fa-f]*:[0-9A-Fa-f]*:[0-9A-Fa-f:.]*))"
     r"(?::(?P<port>[0-9]{1,5}))?"
@@ -15,7 +15,7 @@ _FORM = re.compile(
 
 
 class Login(NamedTuple):
-    """Where to log in. Without ``user`` and ``port`` the ssh_config decides."""
+    """An SSH destination. If ``user`` or ``port`` is not set, it comes from ssh_config."""
 
     user: str
     address: str
@@ -23,8 +23,8 @@ class Login(NamedTuple):
 
 
 def parse_login(text: str) -> Login:
-    """Parse `[USER@]HOST[:PORT]`, as in ssh_config(5), ProxyJump. Raises UsageError."""
-    found = _FORM.fullmatch(text)
-    if not found or not 0 < int(found["port"] or 22) < 65536:
+    """Parse `[USER@]HOST[:PORT]`, the syntax of ProxyJump in ssh_config(5). Raises UsageError."""
+    match = _LOGIN.fullmatch(text)
+    if not match or not 0 < int(match["port"] or 22) < 65536:
         raise UsageError(f"{text!r} is not a login (expected [USER@]HOST[:PORT])")
-    return Login(found["user"] or "", found["ipv6"] or found["host"], int(found["port"]) if found["port"] else None)
+    return Login(match["user"] or "", match["ipv6"] or match["host"], int(match["port"]) if match["port"] else None)

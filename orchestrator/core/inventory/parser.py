@@ -1,7 +1,7 @@
-"""Parser from the operator's document to the resolved `Inventory`, or to all of its faults at once.
+"""Parse the operator's document into a resolved `Inventory`, or report all of its faults at once.
 
-The rules between keys (names, addresses, jumps) read the document as written, so they report faults even if some
-value is wrong; they ignore what the models have already refused.
+The rules that span several keys (names, addresses and jumps) work on the unvalidated document, so they report their
+faults even if some value is invalid. They skip values of the wrong type, which the models report.
 """
 
 import ipaddress
@@ -45,8 +45,13 @@ _SYNONYMS = {
 
 
 @dataclass(frozen=True, slots=True)
-class _Entry:
-    """One host of the document: its place and its settings, the layers merged but not validated."""
+class _HostEntry:
+    """One host of the document, before validation.
+
+    Attributes:
+        layers: The defaults, the group's settings and the host's own settings, each keyed by its path.
+        settings: The result of merging those layers.
+    """
 
     group: str
     name: str
@@ -58,35 +63,37 @@ class _Entry:
         return (self.group, "hosts", self.name)
 
     def origin(self, key: str) -> Path:
-        """Return the path at which the effective setting was written."""
-        writers = [path for path, layer in self.layers.items() if key in layer]
-        return (*(writers or [self.path])[-1], key)
+        """Return the path at which the effective value of this setting was written."""
+        layer_paths = [path for path, layer in self.layers.items() if key in layer]
+        return (*(layer_paths or [self.path])[-1], key)
 
 
 class Distribution(Protocol):
-    """What the inventory needs from a distribution: part of `hosts.distro.Distro`."""
+    """The part of `hosts.distro.Distro` that the inventory parser needs."""
 
     @property
-    def default_units(self) -> Mapping[str, str]: ...
+    def default_units(self) -> Mapping[str, str]:
+        """The unit names that this distribution uses instead of the general defaults."""
 
     @property
-    def api_apart(self) -> bool: ...
+    def api_apart(self) -> bool:
+        """Whether an API server may run on a host that has no etcd member."""
 
 
 def parse_inventory(document: MarkedDocument, source: str, distros: Mapping[str, Distribution]) -> Inventory:
     """Parse and resolve an inventory.
 
-    ``source`` is the file's name for messages; ``distros`` has all distributions by name.
-    Raises UsageError with every fault of the document, each ``file:line:column path: what``.
+    ``source`` is the file name to use in messages. ``distros`` maps each distribution's name to the distribution.
+    Raises UsageError that lists every fault of the document as ``file:line:column path: message``.
     """
     if document.data is None and document.faults:
         raise faults_error(source, document.faults)
     document = expand_shorthand(document)
-    entries = _entries(document.data)
+    entries = _host_entries(document.data)
     if len(entries) > MOST_HOSTS:
         raise UsageError(f"{source} exceeds the limit of {MOST_HOSTS:,} hosts")
     faults = [*document.faults, *_model_faults(document, distros), *_misplaced_api_servers(document, distros)]
-    for rule in (_repeated_names, _same_addresses, _same_nodes, _wrong_jumps):
+    for rule in (_duplicate_names, _duplicate_addresses, _duplicate_nodes, _invalid_jumps):
         faults += rule(entries, document)
     if faults:
         raise faults_error(source, faults)
@@ -96,14 +103,14 @@ def parse_inventory(document: MarkedDocument, source: str, distros: Mapping[str,
         cluster=declared.cluster,
         distribution=declared.distribution,
         policies=declared.policies,
-        hosts=tuple(_host(entry, distros[declared.distribution].default_units) for entry in entries),
+        hosts=tuple(_resolve_host(entry, distros[declared.distribution].default_units) for entry in entries),
     )
 
 
-def _host(entry: _Entry, units: Mapping[str, str]) -> Host:
+def _resolve_host(entry: _HostEntry, units: Mapping[str, str]) -> Host:
     node = entry.settings.get("node") or entry.name
-    own = {"name": entry.name, "role": _GROUPS[entry.group], "node": node}
-    return Host.model_validate({**_merged({"units": units} if units else {}, entry.settings), **own})
+    identity = {"name": entry.name, "role": _GROUPS[entry.group], "node": node}
+    return Host.model_validate({**_deep_merge({"units": units} if units else {}, entry.settings), **identity})
 
 
 def _model_faults(document: MarkedDocument, distributions: Collection[str]) -> Iterator[Fault]:
@@ -113,41 +120,41 @@ def _model_faults(document: MarkedDocument, distributions: Collection[str]) -> I
         yield from model_faults(error, document, declared_schema(distributions), _SYNONYMS)
 
 
-def _entries(data: object) -> tuple[_Entry, ...]:
-    """Return every host, masters first. A value that should be a mapping and is not counts as empty."""
+def _host_entries(data: object) -> tuple[_HostEntry, ...]:
+    """Return every host, masters first. A value that should be a mapping but is not is treated as empty."""
     entries = []
     for group in _GROUPS:
-        shared = _below(data, group)
-        for name, own in _below(shared, "hosts").items():
+        group_data = _mapping_at(data, group)
+        for name, host_data in _mapping_at(group_data, "hosts").items():
             layers: dict[Path, Mapping[str, object]] = {
-                ("defaults",): _below(data, "defaults"),
-                (group, "settings"): _below(shared, "settings"),
-                (group, "hosts", name): own if isinstance(own, Mapping) else {},
+                ("defaults",): _mapping_at(data, "defaults"),
+                (group, "settings"): _mapping_at(group_data, "settings"),
+                (group, "hosts", name): host_data if isinstance(host_data, Mapping) else {},
             }
             settings: dict[str, object] = {}
             for layer in layers.values():
-                settings = _merged(settings, layer)
-            entries.append(_Entry(group, str(name), layers, settings))
+                settings = _deep_merge(settings, layer)
+            entries.append(_HostEntry(group, str(name), layers, settings))
     return tuple(entries)
 
 
-def _below(data: object, key: str) -> Mapping[str, object]:
+def _mapping_at(data: object, key: str) -> Mapping[str, object]:
     value = data.get(key) if isinstance(data, Mapping) else None
     return value if isinstance(value, Mapping) else {}
 
 
-def _merged(under: Mapping[str, object], over: Mapping[str, object]) -> dict[str, object]:
-    """Merge two mappings key by key, also inside nested mappings; ``over`` wins."""
-    merged = dict(under)
-    for key, value in over.items():
-        below = merged.get(key)
-        both = isinstance(below, Mapping) and isinstance(value, Mapping)
-        merged[key] = _merged(below, value) if both else value  # type: ignore[arg-type]
+def _deep_merge(base: Mapping[str, object], overrides: Mapping[str, object]) -> dict[str, object]:
+    """Merge two mappings recursively. Values in ``overrides`` win."""
+    merged = dict(base)
+    for key, value in overrides.items():
+        base_value = merged.get(key)
+        are_mappings = isinstance(base_value, Mapping) and isinstance(value, Mapping)
+        merged[key] = _deep_merge(base_value, value) if are_mappings else value  # type: ignore[arg-type]
     return merged
 
 
-def _repeated_names(entries: tuple[_Entry, ...], document: MarkedDocument) -> Iterator[Fault]:
-    first: dict[str, _Entry] = {}
+def _duplicate_names(entries: tuple[_HostEntry, ...], document: MarkedDocument) -> Iterator[Fault]:
+    first: dict[str, _HostEntry] = {}
     for entry in entries:
         other = first.setdefault(entry.name, entry)
         if other is not entry:
@@ -155,29 +162,29 @@ def _repeated_names(entries: tuple[_Entry, ...], document: MarkedDocument) -> It
             yield document.fault(entry.path, text, at_key=True)
 
 
-def _same_addresses(entries: tuple[_Entry, ...], document: MarkedDocument) -> Iterator[Fault]:
-    """Find two nodes with the same address: they are never behind one sshd. A bastion may also be a master."""
+def _duplicate_addresses(entries: tuple[_HostEntry, ...], document: MarkedDocument) -> Iterator[Fault]:
+    """Find nodes with the same address and port. Bastions are exempt, because a bastion may also be a master."""
     first: dict[tuple[str, str], str] = {}
     for entry in entries:
         address = entry.settings.get("address")
         if entry.group == "bastions" or not isinstance(address, str):
             continue
-        place = (_normalised(address), str(entry.settings.get("port") or "22"))
-        other = first.setdefault(place, entry.name)
+        endpoint = (_normalise_address(address), str(entry.settings.get("port") or "22"))
+        other = first.setdefault(endpoint, entry.name)
         if other != entry.name:
-            text = f"{address} port {place[1]} is already the address of {other}"
+            text = f"{address} port {endpoint[1]} is already the address of {other}"
             yield document.fault(entry.origin("address"), text)
 
 
-def _normalised(address: str) -> str:
-    """Normalise an address: IPv6 has many spellings, DNS ignores case and a dot at the end."""
+def _normalise_address(address: str) -> str:
+    """Normalise an address, because IPv6 has many spellings and DNS ignores case and a trailing dot."""
     try:
         return str(ipaddress.ip_address(address))
     except ValueError:
         return address.lower().removesuffix(".")
 
 
-def _same_nodes(entries: tuple[_Entry, ...], document: MarkedDocument) -> Iterator[Fault]:
+def _duplicate_nodes(entries: tuple[_HostEntry, ...], document: MarkedDocument) -> Iterator[Fault]:
     first: dict[str, str] = {}
     for entry in entries:
         if entry.group == "bastions":
@@ -188,39 +195,39 @@ def _same_nodes(entries: tuple[_Entry, ...], document: MarkedDocument) -> Iterat
             yield document.fault(entry.origin("node"), f"{node} is already the Node of {other}")
 
 
-def _wrong_jumps(entries: tuple[_Entry, ...], document: MarkedDocument) -> Iterator[Fault]:
+def _invalid_jumps(entries: tuple[_HostEntry, ...], document: MarkedDocument) -> Iterator[Fault]:
     """Find jumps that do not name a bastion, and bastions that are reached through themselves."""
-    jumps = {entry.name: _jump(entry) for entry in entries if entry.group == "bastions"}
+    jumps = {entry.name: _jump_name(entry) for entry in entries if entry.group == "bastions"}
     groups = {entry.name: entry.group for entry in entries}
     for entry in entries:
-        jump = _jump(entry)
+        jump = _jump_name(entry)
         if jump is None:
             continue
-        cycle = _cycle(entry.name, jumps)
+        cycle = _find_cycle(entry.name, jumps)
         if jump not in groups:
             text = f"{jump} is not a bastion{did_you_mean(jump, jumps)}"
         elif jump not in jumps:
             text = f"{jump} is in {groups[jump]}; a jump must be in bastions"
         elif cycle and entry.name == min(cycle):
-            text = f"the jumps form a circle: {' -> '.join((*cycle, entry.name))}; set `jump: none` on one of them"
+            text = f"the jumps form a cycle: {' -> '.join((*cycle, entry.name))}; set `jump: none` on one of them"
         else:
             continue
         yield document.fault(entry.origin("jump"), text)
 
 
-def _jump(entry: _Entry) -> str | None:
+def _jump_name(entry: _HostEntry) -> str | None:
     jump = entry.settings.get("jump")
     return str(jump) if isinstance(jump, str) and jump != "none" else None
 
 
-def _cycle(start: str, jumps: Mapping[str, str | None]) -> tuple[str, ...]:
-    """Return the bastions from ``start`` back to it; empty if the way from ``start`` does not come back."""
-    way: list[str] = []
+def _find_cycle(start: str, jumps: Mapping[str, str | None]) -> tuple[str, ...]:
+    """Return the bastions of the jump cycle through ``start``, or an empty tuple if there is no such cycle."""
+    route: list[str] = []
     name: str | None = start
-    while name is not None and name not in way:
-        way.append(name)
+    while name is not None and name not in route:
+        route.append(name)
         name = jumps.get(name)
-    return tuple(way) if name == start else ()
+    return tuple(route) if name == start else ()
 
 
 def _misplaced_api_servers(document: MarkedDocument, distros: Mapping[str, Distribution]) -> Iterator[Fault]:

@@ -13,61 +13,67 @@ DIALECT = {"$schema": "https://json-schema.org/draft/2020-12/schema"}
 
 
 def inventory_schema(distributions: Iterable[str]) -> dict[str, Any]:
-    """Return the JSON Schema (draft 2020-12) of the operator's document: the declared form, and the short forms."""
+    """Return the JSON Schema (draft 2020-12) of the inventory file, including its shorthand forms."""
     schema = declared_schema(distributions)
-    models, top = schema["$defs"], schema["properties"]
+    models, root_properties = schema["$defs"], schema["properties"]
     for key in LISTS:
         for settings in (models["Settings"]["properties"], models["HostDeclaration"]["properties"]):
-            _allow(settings, key, settings[key]["items"])
+            _add_alternatives(settings, key, settings[key]["items"])
     host, group = models["HostDeclaration"], models["Group"]["properties"]
     address = {key: host["properties"]["address"][key] for key in ("type", "pattern")}
     for pattern in group["hosts"]["patternProperties"]:
-        _allow(group["hosts"]["patternProperties"], pattern, address)
-    named = {
+        _add_alternatives(group["hosts"]["patternProperties"], pattern, address)
+    named_host = {
         **host,
         "properties": {**host["properties"], "name": {"type": "string", "description": "The host's name."}},
     }
-    hosts = {"type": "array", "minItems": 1, "items": {"anyOf": [address, named, dict(group["hosts"])]}}
-    _allow(group, "hosts", address, {"$ref": "#/$defs/HostList"})
+    hosts = {"type": "array", "minItems": 1, "items": {"anyOf": [address, named_host, dict(group["hosts"])]}}
+    _add_alternatives(group, "hosts", address, {"$ref": "#/$defs/HostList"})
     models["HostList"] = {**hosts, "description": "Hosts as a list."}
-    nothing: list[dict[str, Any]] = [
+    empty_forms: list[dict[str, Any]] = [
         {"type": "null"},
         {"type": "array", "maxItems": 0},
         {"type": "object", "maxProperties": 0},
     ]
-    no_hosts = {"type": "object", "properties": {"hosts": {"anyOf": nothing}, "settings": {}}}
-    _allow(top, "masters", {"$ref": "#/$defs/HostList"})
+    group_without_hosts = {"type": "object", "properties": {"hosts": {"anyOf": empty_forms}, "settings": {}}}
+    _add_alternatives(root_properties, "masters", {"$ref": "#/$defs/HostList"})
     for key in OPTIONAL_GROUPS:
-        _allow(top, key, {"$ref": "#/$defs/HostList"}, *nothing, {**no_hosts, "additionalProperties": False})
+        _add_alternatives(
+            root_properties,
+            key,
+            {"$ref": "#/$defs/HostList"},
+            *empty_forms,
+            {**group_without_hosts, "additionalProperties": False},
+        )
     for key in ("defaults", "policies"):
-        _allow(top, key, {"type": "null"})
-    _allow(models["Policies"]["properties"], "bump_revision", {"enum": [False, *FALSE_WORDS]})
+        _add_alternatives(root_properties, key, {"type": "null"})
+    _add_alternatives(models["Policies"]["properties"], "bump_revision", {"enum": [False, *FALSE_WORDS]})
     return schema
 
 
-def _allow(places: dict[str, Any], key: str, *forms: dict[str, Any]) -> None:
-    """Add other forms to the schema of one value."""
-    declared = dict(places[key])
-    notes = {name: declared.pop(name) for name in ("title", "description", "default") if name in declared}
-    places[key] = {**notes, "anyOf": [*declared.get("anyOf", [declared]), *forms]}
+def _add_alternatives(properties: dict[str, Any], key: str, *forms: dict[str, Any]) -> None:
+    """Extend the schema of ``properties[key]`` in place, so that it also accepts ``forms``."""
+    declared = dict(properties[key])
+    metadata = {name: declared.pop(name) for name in ("title", "description", "default") if name in declared}
+    properties[key] = {**metadata, "anyOf": [*declared.get("anyOf", [declared]), *forms]}
 
 
 def declared_schema(distributions: Iterable[str]) -> dict[str, Any]:
-    """Return the JSON Schema of the operator's document without the short forms, for messages and the reference."""
+    """Return the JSON Schema of the inventory file without the shorthand forms, for messages and the reference."""
     schema = naming(distributions, InventoryDocument.model_json_schema())
     return {**DIALECT, **schema, "title": "orchestrator inventory"}
 
 
 def naming(distributions: Iterable[str], schema: dict[str, Any]) -> dict[str, Any]:
-    """Insert the names of the known distributions into the JSON Schema of a model that contains an inventory."""
-    names = {
+    """Return the JSON Schema of a model, with every `distribution` property restricted to these names."""
+    distribution_schema = {
         "description": "What runs etcd on the masters.",
         "enum": list(distributions),
         "title": "Distribution",
         "type": "string",
     }
-    parts = dict(sorted({**schema["$defs"], "Distribution": names}.items()))
-    for part in (schema, *parts.values()):
-        if "distribution" in part.get("properties", {}):
-            part["properties"]["distribution"] = {"$ref": "#/$defs/Distribution"}
-    return {**schema, "$defs": parts}
+    definitions = dict(sorted({**schema["$defs"], "Distribution": distribution_schema}.items()))
+    for model in (schema, *definitions.values()):
+        if "distribution" in model.get("properties", {}):
+            model["properties"]["distribution"] = {"$ref": "#/$defs/Distribution"}
+    return {**schema, "$defs": definitions}

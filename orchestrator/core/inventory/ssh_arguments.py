@@ -1,4 +1,4 @@
-"""Translate the arguments of `ssh`, as Ansible's variables hold them. Sources: ssh(1), ssh_config(5)."""
+"""Translate the `ssh` arguments in Ansible's variables into inventory settings. Sources: ssh(1), ssh_config(5)."""
 
 from __future__ import annotations
 
@@ -10,34 +10,39 @@ from orchestrator.core.inventory.draft import DraftHost
 from orchestrator.core.inventory.login import parse_login
 from orchestrator.errors import UsageError
 
-_WITH_VALUE = "BbcDEeFIiJLlmOoPpQRSWw"
-_NAMES = {"J": "ProxyJump", "i": "IdentityFile", "l": "User", "p": "Port"}
+_FLAGS_WITH_VALUE = "BbcDEeFIiJLlmOoPpQRSWw"
+_OPTION_NAME_BY_FLAG = {"J": "ProxyJump", "i": "IdentityFile", "l": "User", "p": "Port"}
+_CASE_SENSITIVE_KEYS = {"-F": "-F", "-c": "ciphers"}  # in lower case, these would collide with `-f` and `-C`
 _PROXIES = ("proxyjump", "proxycommand")
-_WITHOUT_EFFECT = ("-c", "-q", "-t", "-v", "controlmaster", "controlpath", "controlpersist")
-"""Options that do not change where or how a login succeeds. A lower-case `-c` stands for `-C`."""
+_IRRELEVANT_OPTIONS = ("-c", "-q", "-t", "-v", "controlmaster", "controlpath", "controlpersist")
+"""Options that do not change where or how a login succeeds. Keys are in lower case, so `-c` means `-C`."""
 
 Options = dict[str, tuple[str, str]]
-"""Each option's name as written, and its value, by its name in lower case."""
+"""A mapping from each option's lower-case name to its name as written and its value."""
 
 
 def parse_options(words: Iterable[str]) -> Options:
-    """Parse arguments. As in ssh, an option's first value wins. Words that are not options have the name `host`."""
+    """Parse the arguments of `ssh`.
+
+    As in ssh, the first value of an option wins. An argument that is not an option is stored under the name `host`,
+    except for `nc`, which is stored under `command`.
+    """
     options: Options = {}
-    for name, value in _pairs(iter(words)):
-        key = "-F" if name == "-F" else "ciphers" if name == "-c" else name.lower()
+    for name, value in _name_value_pairs(iter(words)):
+        key = _CASE_SENSITIVE_KEYS.get(name, name.lower())
         is_second_proxy = key in _PROXIES and any(proxy in options for proxy in _PROXIES)
-        if key not in _WITHOUT_EFFECT and not is_second_proxy:
+        if key not in _IRRELEVANT_OPTIONS and not is_second_proxy:
             options.setdefault(key, (name, value))
     return options
 
 
-def _pairs(words: Iterator[str]) -> Iterator[tuple[str, str]]:
+def _name_value_pairs(words: Iterator[str]) -> Iterator[tuple[str, str]]:
     for word in words:
         if not word.startswith("-"):
             yield "command" if word == "nc" else "host", word
             continue
         for position, letter in enumerate(word[1:], 2):
-            if letter not in _WITH_VALUE:
+            if letter not in _FLAGS_WITH_VALUE:
                 yield f"-{letter}", ""
                 continue
             value = word[position:] or next(words, "")
@@ -45,56 +50,61 @@ def _pairs(words: Iterator[str]) -> Iterator[tuple[str, str]]:
                 name, value = (*re.split(r"\s*=\s*|\s+", value.strip(), maxsplit=1), "")[:2]
                 yield name, value[1:-1] if re.fullmatch(r'"[^"]*"', value) else value
             else:
-                yield _NAMES.get(letter, f"-{letter}"), value
+                yield _OPTION_NAME_BY_FLAG.get(letter, f"-{letter}"), value
             break
 
 
 def take(options: Options, key: str) -> str:
-    """Remove an option and return its value, so that the options that remain are those that were not translated."""
+    """Remove an option and return its value, or an empty string. The options that remain are the untranslated ones."""
     return options.pop(key, ("", ""))[1]
 
 
 def take_jumps(options: Options, config: str) -> tuple[DraftHost, ...]:
-    """Return the bastions of ProxyJump, or of a ProxyCommand of the form `ssh -W %h:%p HOST`, the nearest first.
-    Any other proxy stays in ``options``."""
+    """Remove the proxy option and return its bastions, starting with the one nearest to the laptop.
+
+    ProxyJump is understood, and so is a ProxyCommand of the form `ssh -W %h:%p HOST`. Any other proxy stays in
+    ``options``.
+    """
     try:
         if "proxyjump" in options and options["proxyjump"][1].lower() != "none":
             logins = [parse_login(hop.strip()) for hop in options["proxyjump"][1].split(",")]
             del options["proxyjump"]
             return tuple(DraftHost(host, host, user=user, port=port, config=config) for user, host, port in logins)
-        return _take_command(options) if "proxycommand" in options else ()
+        return _pop_proxy_command(options) if "proxycommand" in options else ()
     except (UsageError, ValueError):
         return ()
 
 
-def _take_command(options: Options) -> tuple[DraftHost, ...]:
+def _pop_proxy_command(options: Options) -> tuple[DraftHost, ...]:
     """Translate a ProxyCommand. Raises UsageError or ValueError if it cannot be parsed."""
     binary, *words = shlex.split(options["proxycommand"][1])
-    inner = parse_options(words)
-    is_forward = take(inner, "-w") in ("%h:%p", "[%h]:%p") or (take(inner, "command") and words[-2:] == ["%h", "%p"])
-    if binary.rpartition("/")[2] != "ssh" or not is_forward or any(proxy in inner for proxy in _PROXIES):
+    proxy_options = parse_options(words)
+    is_forward = take(proxy_options, "-w") in ("%h:%p", "[%h]:%p") or (
+        take(proxy_options, "command") and words[-2:] == ["%h", "%p"]
+    )
+    if binary.rpartition("/")[2] != "ssh" or not is_forward or any(proxy in proxy_options for proxy in _PROXIES):
         return ()
-    user, host, port = parse_login(take(inner, "host"))
+    user, host, port = parse_login(take(proxy_options, "host"))
     bastion = DraftHost(
         host,
         host,
-        user=take(inner, "user") or user,
-        port=int(take(inner, "port") or 0) or port,
-        key=take(inner, "identityfile"),
-        config=config_file(take(inner, "-F")),
+        user=take(proxy_options, "user") or user,
+        port=int(take(proxy_options, "port") or 0) or port,
+        key=take(proxy_options, "identityfile"),
+        config=config_file(take(proxy_options, "-F")),
     )
     if "%" in bastion.user + bastion.address + bastion.key:
         return ()
     del options["proxycommand"]
-    options |= {f"proxy {key}": (f"{name} of the ProxyCommand", "") for key, (name, _) in inner.items()}
+    options |= {f"proxy {key}": (f"{name} of the ProxyCommand", "") for key, (name, _) in proxy_options.items()}
     return (bastion,)
 
 
 def config_file(path: str) -> str:
-    """Translate the value of `-F` to that of `config`."""
+    """Translate the value of ssh's `-F` into the inventory's `config` setting."""
     return "none" if path == "/dev/null" else path
 
 
 def names_of(options: Mapping[str, tuple[str, str]]) -> list[str]:
-    """Name options without their values, which may hold a token."""
+    """Return the names of the options. The values are omitted, because they may contain a token."""
     return [name for name, _ in options.values()]

@@ -1,4 +1,4 @@
-"""The types of values in an inventory. Each refuses with the words that the operator reads."""
+"""The types of the values in an inventory. Their validators raise errors that are worded for the operator."""
 
 import ipaddress
 import posixpath
@@ -13,7 +13,7 @@ from orchestrator.core.text import parse_seconds
 from orchestrator.errors import UsageError
 
 MOST_HOSTS = 10_000
-"""In one inventory: twice the Nodes that Kubernetes supports."""
+"""The limit on the hosts in one inventory: twice the number of Nodes that Kubernetes supports."""
 
 _TEXT = BeforeValidator(as_text)
 _NUMBER = BeforeValidator(as_whole_number)
@@ -21,40 +21,40 @@ _NUMBER = BeforeValidator(as_whole_number)
 _NAME_PATTERN = r"[A-Za-z0-9][A-Za-z0-9._-]*"
 _UNIT_PATTERN = r"[A-Za-z0-9][A-Za-z0-9:_.@-]*"
 _USER_PATTERN = r"[A-Za-z0-9_][A-Za-z0-9_.@\\-]*"
-# Paths get into unit files, where blanks, % and quotes have a special meaning.
+# Paths are written into unit files, where spaces, % and quotes have a special meaning.
 _PATH_PATTERN = r"(/\.?[A-Za-z0-9_@:+,=-][A-Za-z0-9._@:+,=-]*)+"
 _IP_PATTERN = r"[0-9.]+|[0-9A-Fa-f:.]*:[0-9A-Fa-f:.]*(%[A-Za-z0-9._-]+)?"
 _DNS_PATTERN = r"[A-Za-z0-9_]([A-Za-z0-9._-]*[A-Za-z0-9_.])?"
-# Without `=`: `env` would take such a name as a variable.
+# `=` is excluded, because `env` would read such a name as a variable assignment.
 _PROGRAM_PATTERN = r"/?[^/=~\x00-\x1f-][^=\x00-\x1f]*"
 _ARGUMENT_PATTERN = r"[^\x00-\x1f]*"
 _KEY_PATTERN = r"SHA256:[A-Za-z0-9+/]{43}|(ssh|ecdsa|sk)-[a-z0-9@.-]+ [A-Za-z0-9+/]+={0,2}( [^\x00-\x1f]*)?"
 
 
 def _quoted(value: str) -> str:
-    """Quote a value, truncated if it is long: it may be a private key where a file name belongs."""
+    """Quote a value for a message. A long value is truncated, because it may be a private key pasted by mistake."""
     return repr(value if len(value) <= 40 else f"{value[:37]}...")
 
 
-def _matching(pattern: str, meaning: str) -> AfterValidator:
-    """Return a validator for that pattern; its ValueError says what is meant instead of showing the pattern."""
+def _pattern_validator(pattern: str, description: str) -> AfterValidator:
+    """Return a validator for the pattern. Its error message shows ``description`` instead of the pattern."""
 
     def check(value: str) -> str:
         if not re.fullmatch(pattern, value):
-            raise ValueError(f"{_quoted(value)} is not a {meaning}")
+            raise ValueError(f"{_quoted(value)} is not a {description}")
         return value
 
     return AfterValidator(check)
 
 
-def _schema(pattern: str) -> WithJsonSchema:
+def _pattern_schema(pattern: str) -> WithJsonSchema:
     return WithJsonSchema({"type": "string", "pattern": f"^({pattern})$"})
 
 
-def _known_distribution(value: object, info: ValidationInfo) -> object:
-    """Accept a distribution known to the reader of the document; in other contexts, as in a saved plan, any name."""
-    known = (info.context or {}).get("distributions")
-    if known is not None and value not in known:
+def _validate_distribution(value: object, info: ValidationInfo) -> object:
+    """Accept a distribution that the validation context lists. Without such a list, as in a saved plan, accept any."""
+    names = (info.context or {}).get("distributions")
+    if names is not None and value not in names:
         raise PydanticCustomError("enum", "no such distribution")
     return str(value)
 
@@ -75,16 +75,16 @@ def is_host_key(text: str) -> bool:
 
 
 def host_path(value: str) -> str:
-    """Accept an absolute, normalised path. Raises ValueError with the path that was probably meant."""
+    """Return the value if it is an absolute, normalised path. Raises ValueError that suggests a corrected path."""
     if re.fullmatch(_PATH_PATTERN, value):
         return value
     guess = posixpath.normpath(f"/{value.lstrip('/')}")
     hint = f'; did you mean "{guess}"?' if re.fullmatch(_PATH_PATTERN, guess) else ""
-    raise ValueError(f"{_quoted(value)} is not an absolute path without `.`, `..`, blanks or a trailing slash{hint}")
+    raise ValueError(f"{_quoted(value)} is not an absolute path without `.`, `..`, spaces or a trailing slash{hint}")
 
 
-def _address(value: str) -> str:
-    """Accept an IP address or a DNS name. Raises ValueError with what to write instead."""
+def _validate_address(value: str) -> str:
+    """Accept an IP address or a DNS name. Raises ValueError that says what to write instead."""
     if "@" in value:
         raise ValueError(f"{_quoted(value)} contains a login name; set it with `user:`")
     if value.startswith("[") or re.fullmatch(r"[^:]+:[0-9]+", value):
@@ -99,7 +99,7 @@ def _address(value: str) -> str:
     return value
 
 
-def _batch(value: object) -> object:
+def _validate_batch(value: object) -> object:
     """Accept a number of hosts, or a percentage. Raises ValueError."""
     if isinstance(value, str) and re.fullmatch(r"[1-9][0-9]?%|100%", value):
         return str(value)
@@ -110,32 +110,32 @@ def _batch(value: object) -> object:
 
 
 MOST_REVISIONS = 10**15
-"""By which one restore may raise the revision: an int64 still has room for thousands of them."""
+"""The most by which one restore may raise the revision. An int64 can hold thousands of such bumps."""
 
 
 FALSE_WORDS = ("false", "False", "FALSE")
 TRUE_WORDS = ("true", "True", "TRUE")
 
 
-def _meant_bump(value: object) -> str:
+def _intended_bump(value: object) -> str:
     return "off" if meant_truth(value) == "false" else "auto"
 
 
-def _bump(value: object) -> object:
-    """auto, off, or a number of revisions. Raises ValueError."""
+def _validate_bump(value: object) -> object:
+    """Accept auto, off, or a number of revisions. Raises ValueError."""
     if value in ("auto", "off"):
         return value
     if value is False or value in FALSE_WORDS:  # YAML 1.1 reads off as false
         return "off"
     if meant_truth(value) or str(value).lower() == "auto":
-        raise ValueError(f"{value} is not auto, off, or a number; write `bump_revision: {_meant_bump(value)}`")
+        raise ValueError(f"{value} is not auto, off, or a number; write `bump_revision: {_intended_bump(value)}`")
     count = as_whole_number(value)
     if type(count) is not int or not 1 <= count <= MOST_REVISIONS:
         raise ValueError(f"{value} is not auto, off, or a number of revisions from 1 to {MOST_REVISIONS}")
     return count
 
 
-def _truth(value: object) -> object:
+def _validate_boolean(value: object) -> object:
     """Accept true or false. Raises ValueError."""
     if isinstance(value, str) and value in (*TRUE_WORDS, *FALSE_WORDS):
         return value in TRUE_WORDS
@@ -146,8 +146,8 @@ def _truth(value: object) -> object:
     return value
 
 
-def _period(value: object) -> object:
-    """Accept a period such as 12h, or seconds that were already read. Raises ValueError."""
+def _validate_period(value: object) -> object:
+    """Accept a period such as 12h, or an already parsed number of seconds. Raises ValueError."""
     if isinstance(value, int):
         return value
     try:
@@ -156,8 +156,8 @@ def _period(value: object) -> object:
         raise ValueError(error.message) from error
 
 
-def _checked_program(argv: tuple[str, ...]) -> tuple[str, ...]:
-    """Check that each laptop, and each host, finds the same program. Raises ValueError."""
+def _validate_executable(argv: tuple[str, ...]) -> tuple[str, ...]:
+    """Require an executable that does not depend on the working or home directory. Raises ValueError."""
     if not re.fullmatch(_PROGRAM_PATTERN, argv[0]) or ("/" in argv[0] and not argv[0].startswith("/")):
         raise ValueError(
             f"{_quoted(argv[0])} is not a program (expected an absolute path, or the name of a program on the PATH)"
@@ -176,33 +176,33 @@ def _none_is_absent(value: object) -> object:
 Name = Annotated[
     str,
     _TEXT,
-    _matching(_NAME_PATTERN, "name: a letter or digit, then letters, digits and . _ -"),
-    _schema(_NAME_PATTERN),
+    _pattern_validator(_NAME_PATTERN, "name: a letter or digit, then letters, digits and . _ -"),
+    _pattern_schema(_NAME_PATTERN),
 ]
-UserName = Annotated[str, _TEXT, _matching(_USER_PATTERN, "login name"), _schema(_USER_PATTERN)]
-UnitName = Annotated[str, _TEXT, _matching(_UNIT_PATTERN, "systemd unit name"), _schema(_UNIT_PATTERN)]
-HostPath = Annotated[str, _TEXT, AfterValidator(host_path), _schema(_PATH_PATTERN)]
-LaptopPath = Annotated[str, _TEXT, _matching(r"[^\x00-\x1f]+", "file name"), _schema(r"[^\x00-\x1f]+")]
-Address = Annotated[str, _TEXT, AfterValidator(_address), _schema(f"{_IP_PATTERN}|{_DNS_PATTERN}")]
+UserName = Annotated[str, _TEXT, _pattern_validator(_USER_PATTERN, "login name"), _pattern_schema(_USER_PATTERN)]
+UnitName = Annotated[str, _TEXT, _pattern_validator(_UNIT_PATTERN, "systemd unit name"), _pattern_schema(_UNIT_PATTERN)]
+HostPath = Annotated[str, _TEXT, AfterValidator(host_path), _pattern_schema(_PATH_PATTERN)]
+LaptopPath = Annotated[str, _TEXT, _pattern_validator(r"[^\x00-\x1f]+", "file name"), _pattern_schema(r"[^\x00-\x1f]+")]
+Address = Annotated[str, _TEXT, AfterValidator(_validate_address), _pattern_schema(f"{_IP_PATTERN}|{_DNS_PATTERN}")]
 HostKey = Annotated[
     str,
     _TEXT,
-    _matching(_KEY_PATTERN, "host key: SHA256: and 43 characters, or a public key line"),
-    _schema(_KEY_PATTERN),
+    _pattern_validator(_KEY_PATTERN, "host key: SHA256: and 43 characters, or a public key line"),
+    _pattern_schema(_KEY_PATTERN),
 ]
 Jump = Annotated[Name | None, BeforeValidator(_none_is_absent)]
 WholeNumber = Annotated[int, Field(strict=True), _NUMBER]
 Port = Annotated[int, Field(strict=True, ge=1, le=65535), _NUMBER]
 Batch = Annotated[
     int | str,
-    BeforeValidator(_batch),
+    BeforeValidator(_validate_batch),
     WithJsonSchema(
         {"anyOf": [{"type": "integer", "minimum": 1}, {"type": "string", "pattern": "^([1-9][0-9]?|100)%$"}]}
     ),
 ]
 Bump = Annotated[
     int | str,
-    BeforeValidator(_bump),
+    BeforeValidator(_validate_bump),
     WithJsonSchema(
         {
             "anyOf": [
@@ -212,18 +212,22 @@ Bump = Annotated[
         }
     ),
 ]
-Truth = Annotated[bool, BeforeValidator(_truth), WithJsonSchema({"type": "boolean"})]
-Line = Annotated[str, _TEXT, _matching(_ARGUMENT_PATTERN, "single-line argument"), _schema(_ARGUMENT_PATTERN)]
+Truth = Annotated[bool, BeforeValidator(_validate_boolean), WithJsonSchema({"type": "boolean"})]
+Line = Annotated[
+    str, _TEXT, _pattern_validator(_ARGUMENT_PATTERN, "single-line argument"), _pattern_schema(_ARGUMENT_PATTERN)
+]
 _ONE_OR_MANY = WithJsonSchema({"anyOf": [{"type": "array", "items": {"type": "string"}}, {"type": "string"}]})
 Lines = Annotated[tuple[Line, ...], BeforeValidator(_as_list), _ONE_OR_MANY]
 LaptopPaths = Annotated[tuple[LaptopPath, ...], Field(min_length=1), BeforeValidator(_as_list), _ONE_OR_MANY]
-Period = Annotated[int, BeforeValidator(_period), WithJsonSchema({"type": "string", "pattern": "^[0-9]+[smhd]$"})]
+Period = Annotated[
+    int, BeforeValidator(_validate_period), WithJsonSchema({"type": "string", "pattern": "^[0-9]+[smhd]$"})
+]
 """A period in seconds."""
 Argv = Annotated[
     tuple[Line, ...],
     Field(min_length=1),
-    AfterValidator(_checked_program),
+    AfterValidator(_validate_executable),
 ]
 """A program with its arguments."""
 
-DistributionName = Annotated[str, BeforeValidator(_known_distribution)]
+DistributionName = Annotated[str, BeforeValidator(_validate_distribution)]

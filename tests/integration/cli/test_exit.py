@@ -55,7 +55,7 @@ def test_a_result_is_not_lost_with_its_reader() -> None:
     """Tables are printed by another library, which ends the program when its reader has left."""
     text = (
         "import sys; from orchestrator.adapters.screen.reporters import make_console\n"
-        "from orchestrator.cli.streams import secure_streams; secure_streams()\n"
+        "from orchestrator.cli.streams import prepare_streams; prepare_streams()\n"
         "console = make_console(sys.stdout); console.print('one'); sys.stdout.flush(); console.print('two')\n"
         "sys.stdout.flush(); sys.exit(10)"
     )
@@ -70,7 +70,7 @@ def test_a_result_is_not_lost_with_its_reader() -> None:
 def test_closed_streams(closed: str, tmp_path: Path) -> None:
     """As cron and some services start programs. No file that is opened later may get a standard stream's number."""
     text = (
-        "import os, sys; from orchestrator.cli.streams import secure_streams; secure_streams()\n"
+        "import os, sys; from orchestrator.cli.streams import prepare_streams; prepare_streams()\n"
         f"file = open({str(tmp_path / 'journal')!r}, 'w'); print('result'); print('error', file=sys.stderr)\n"
         "sys.exit(0 if file.fileno() > 2 else 1)"
     )

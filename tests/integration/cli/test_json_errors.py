@@ -27,7 +27,7 @@ def typed(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -
 
     def run(*words: str) -> tuple[int, str, str]:
         monkeypatch.setattr(sys, "argv", ["orchestrator", *words])
-        monkeypatch.setattr(ending, "_answered", False)
+        monkeypatch.setattr(ending, "_json_printed", False)
         with pytest.raises(SystemExit) as stop:
             main()
         out, err = capsys.readouterr()
@@ -76,7 +76,7 @@ def test_there_is_one_document(monkeypatch: pytest.MonkeyPatch, capsys: pytest.C
         raise RefusedError("blocked")
 
     monkeypatch.setattr(sys, "argv", ["orchestrator", "check", "--json"])
-    monkeypatch.setattr(ending, "_answered", False)
+    monkeypatch.setattr(ending, "_json_printed", False)
     with pytest.raises(SystemExit) as stop:
         run_command(work)
     assert stop.value.code == 3

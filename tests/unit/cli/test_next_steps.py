@@ -43,7 +43,7 @@ SPREAD = {
     "manual": ("--strategy", "manual"),
     "named": ("r1",),
     "what": ("priorityclasses/high", "clusterroles/shop"),
-    "asked.same_options": ("-i", "prod.yml", "--snapshot", "backup.db"),
+    "arguments.common_options": ("-i", "prod.yml", "--snapshot", "backup.db"),
     "secret": ("--identity", "key.txt"),
     "extra": (
         "--snapshot",
