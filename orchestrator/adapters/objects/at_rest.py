@@ -14,8 +14,11 @@ import yaml
 from orchestrator.errors import UsageError
 from orchestrator.kubernetes.fields import CBOR, ENCRYPTED, PREFIX, ObjectError, encryption_of
 
-UNREADABLE = "the object is encrypted at rest"
 _BLOCK_BYTES, _GCM_NONCE_BYTES = 16, 12
+
+
+class DecryptionError(ObjectError):
+    """An object is encrypted at rest, and none of the available keys decrypts it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,9 +48,9 @@ class Keys:
             return value
         provider, name = encryption
         if provider == "kms":
-            raise ObjectError(
-                f"{UNREADABLE} by the KMS provider {name}, which keeps its key: restore the snapshot into a spare "
-                "cluster whose API server reaches that provider, and read the object there"
+            raise DecryptionError(
+                f"the object is encrypted at rest by the KMS provider {name}, which keeps its key: restore the "
+                "snapshot into a spare cluster whose API server reaches that provider, and read the object there"
             )
         candidates = [it for it in self.keys if value.startswith(it.prefix)]
         for key in candidates:  # a name may be used again for another resource, or on another master
@@ -58,7 +61,7 @@ class Keys:
         if self.keys:
             why = f"{self.source} has {'another key of that name' if candidates else 'no such key'}"
             why += "; pass the configuration of the snapshot's time with --encryption-config"
-        raise ObjectError(f"{UNREADABLE} with {provider} {name}: {why}")
+        raise DecryptionError(f"the object is encrypted at rest with {provider} {name}: {why}")
 
 
 NO_KEYS = Keys()

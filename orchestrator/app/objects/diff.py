@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 
-from orchestrator.adapters.objects.at_rest import UNREADABLE, Keys
+from orchestrator.adapters.objects.at_rest import Keys
 from orchestrator.app.objects.reading import Found, Json, read
 from orchestrator.core.cost.comparison import Comparison
 from orchestrator.core.model.cost import ResourceCost
@@ -26,10 +26,10 @@ def diff_stores(
     If ``keys`` cannot decrypt a changed object, compare again with the keys from ``fetch_keys``.
     """
     rows = compare(before, after, keys)
-    changed = tuple(compare_values(before, after, rows if values else (), keys, show_secrets=show_secrets))
-    if fetch_keys and any(change.fault.startswith(UNREADABLE) for change in changed):
+    results = list(compare_values(before, after, rows if values else (), keys, show_secrets=show_secrets))
+    if fetch_keys and any(needs_key for _, needs_key in results):
         return diff_stores(before, after, fetch_keys(), None, values=values, show_secrets=show_secrets)
-    return rows, changed
+    return rows, tuple(change for change, _ in results)
 
 
 def compare(before: Store, after: Store, keys: Keys) -> tuple[ResourceCost, ...]:
@@ -43,8 +43,8 @@ def compare(before: Store, after: Store, keys: Keys) -> tuple[ResourceCost, ...]
 
 def compare_values(
     old: Store, new: Store, rows: Iterable[ResourceCost], keys: Keys, *, show_secrets: bool
-) -> Iterator[ChangedObject]:
-    """Yield the changed fields of each object that ``rows``, the result of ``compare_objects``, lists as changed."""
+) -> Iterator[tuple[ChangedObject, bool]]:
+    """Yield each changed object of ``rows`` with its differing fields, and whether a missing key made it unreadable."""
     changed = [
         ObjectKey(row.resource, row.namespace, name.removeprefix(f"{row.namespace}/") if row.namespace else name)
         for row in rows
@@ -55,12 +55,12 @@ def compare_values(
         old_object, new_object = before[key], after[key]
         key_fields = key._asdict()
         if fault := old_object.fault or new_object.fault:
-            yield ChangedObject(**key_fields, fault=fault)
+            yield ChangedObject(**key_fields, fault=fault), (old_object if old_object.fault else new_object).needs_key
         else:
             fields = written_differences(
                 _with_unknown_fields(old_object), _with_unknown_fields(new_object), show_secrets=show_secrets
             )
-            yield ChangedObject(**key_fields, fields=fields)
+            yield ChangedObject(**key_fields, fields=fields), False
 
 
 def _with_unknown_fields(decoded: Found) -> dict[str, Json]:

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from orchestrator.adapters.objects.at_rest import NO_KEYS, Keys
+from orchestrator.adapters.objects.at_rest import NO_KEYS, DecryptionError, Keys
 from orchestrator.adapters.objects.kubernetes_schema import read_schema
 from orchestrator.adapters.stores.snapshot_file import open_keys, open_snapshot
 from orchestrator.app.session.local_snapshot import reading
@@ -41,6 +41,7 @@ class Found:
     value: dict[str, Json]
     unknown: tuple[UnknownField, ...] = ()
     fault: str = ""
+    needs_key: bool = False
 
 
 def open_store(path: Path, reporter: Reporter) -> Store:
@@ -128,7 +129,7 @@ def read(stored: list[Stored], keys: Keys, *, secrets: bool) -> Iterator[Found]:
         try:
             value, unknown = schema.decode(keys.decrypt(entry.value, entry.etcd_key))
         except ObjectError as error:
-            yield Found(entry.key, {}, fault=str(error))
+            yield Found(entry.key, {}, fault=str(error), needs_key=isinstance(error, DecryptionError))
             continue
         metadata = {**(value.get("metadata") or {}), "resourceVersion": str(entry.revision)}
         value = {**value, "metadata": metadata}
