@@ -1,143 +1,171 @@
-# Transfers a packed file from host to host as it arrives: `relay_key`, `take`, `give`, `adopt`. Included after host.sh.
-# A host appends the received bytes to a file. From that file it unpacks its copy and sends to the next host, each at its
-# own pace: a slow next host delays no other. The caller sets the variables that the line above a function names.
+# Streams a compressed file from host to host. The laptop calls `relay_key`, `take`, `give`, `adopt` and `forget_key`, and
+# first sets the variables that the function's comment lists. Sent after host.sh.
+# A host appends the received bytes to a file. From there it decompresses its own copy and forwards to the next host
+# independently, so a slow next host delays no other.
 #
-#   RUN/relay.TRY/       0700; deleted by the shell that uses it, or by the next settle
-#     packed  end        the received bytes; exists when no more will come
-#     sum  complaint     sha256 of the whole unpacked file; why it cannot be unpacked
-#     key  known_hosts   to log in to the next host: a key for this transfer alone, and that host's pinned key
-#     reader  hop        the identities of the processes that receive and send
-#   RUN/relay.keys       LOGIN FILE: the authorized_keys files in which this run has a line
-#   /run/orchestrator-RUN.TRY/pipe   what the line's forced command writes to, and nothing else. A folder for each try: an
-#                        older try that ends late must not delete it
+#   RUN/relay.TRY/       mode 0700; deleted by the shell that uses it, or by the next settle
+#     packed, end        the received bytes; a marker that no more will come
+#     sum, complaint     the sha256 of the decompressed file; the errors of receiving and decompressing
+#     key, known_hosts   a key for this transfer only, to log in to the next host; that host's pinned key
+#     reader, hop        the identities of the receiving and the sending process
+#   RUN/relay.keys       lines LOGIN FILE: the authorized_keys files to which this run has added a line
+#   /run/orchestrator-RUN.TRY/pipe   the only file that the key's forced command writes to. Each try has its own
+#                        directory, so that an older try that exits late cannot delete the pipe.
 
-# With its identity recorded, a process can be killed later without harming another one that has its pid by then.
-as='file=$1; shift; since=$(read -r stat <"/proc/$$/stat"; set -- ${stat##*) }; echo "${20}")
+# sh -c "$record_and_exec" sh FILE COMMAND...: records the process's identity in FILE and runs COMMAND. The process can
+# then be killed later without harming another one that has reused its pid.
+record_and_exec='
+file=$1
+shift
+since=$(read -r stat <"/proc/$$/stat"; set -- ${stat##*) }; echo "${20}")
 echo "$(cat /proc/sys/kernel/random/boot_id) $$ $since" >"$file" && exec "$@"'
 
-# relay_key: folder pinned. Prints `key` and the public half of a new key.
+# relay_key: creates a key, and prints `key` and its public half. Variables: folder pinned
 relay_key() {
-    mkdir -p "$folder" && printf '%s\n' "$pinned" >"$folder/known_hosts" &&
-        ssh-keygen -q -t ed25519 -N '' -C '' -f "$folder/key" </dev/null >&2 && printf 'key %s\n' "$(cat "$folder/key.pub")"
+    mkdir -p "$folder" || return
+    printf '%s\n' "$pinned" >"$folder/known_hosts" || return
+    ssh-keygen -q -t ed25519 -N '' -C '' -f "$folder/key" </dev/null >&2 || return
+    printf 'key %s\n' "$(cat "$folder/key.pub")"
 }
 
-# take: state run attempt path part offset packing folder size; from a pipe: user keys line; to hand on: address port login
-# Prints `ready`; `at BYTES` repeatedly; `sum SHA256` after the last byte; `gave CODE WHY` when sending has ended.
+# take: receives the file. Prints `ready`, then `at BYTES` repeatedly, `sum SHA256` after the last byte, and
+# `gave CODE REASON` when forwarding has finished.
+# Variables: state run attempt path part offset packing folder size; to receive from another host: user keys line;
+# to forward: address port login
 take() {
-    # No file here grows much beyond the whole one, whatever the giver sends: in blocks of 512 bytes, with room for packing.
+    # Whatever the sender sends, no file may grow much beyond SIZE. The limit is in 512-byte blocks, with a margin for
+    # compression overhead.
     ulimit -f "$((size / 512 + size / 32768 + 2048))" || return 1
-    begin && [ -e "$part" ] && truncate -s "$offset" "$part" || return 1 # a later try may have taken the part over
+    start_transfer || return 1
+    [ -e "$part" ] || return 1 # A later try has taken over the part.
+    truncate -s "$offset" "$part" || return 1
     exec 3<&0
     if [ -n "$line" ]; then
-        (newest_is "$state" "$run" "$attempt" && let_in) || return 1
+        (lock_if_newest "$state" "$run" "$attempt" && authorize_key) || return 1
     fi
-    arriving &
+    read_input &
     until [ -s "$folder/reader" ] || [ -e "$folder/end" ]; do sleep 0.02; done
-    unpacked &
-    unpacking=$!
-    flushed &
-    handing_on=
+    write_part &
+    writer_pid=$!
+    sync_periodically &
+    forwarder_pid=
     if [ -n "$address" ]; then
-        handed_on follow &
-        handing_on=$!
+        forward follow_input &
+        forwarder_pid=$!
     fi
     echo ready
-    telling &
-    wait "$unpacking"
-    [ ! -s "$folder/complaint" ] || { tail -n 1 "$folder/complaint" >&2 && return 1; }
-    echo >"$folder/room" 2>/dev/null || { echo "No space left on device" >&2 && return 1; } # not even for a complaint
-    sync "$part" && size "$part" && echo "sum $(cat "$folder/sum")" || return 1
-    [ -z "$handing_on" ] || wait "$handing_on"
+    report_progress &
+    wait "$writer_pid"
+    if [ -s "$folder/complaint" ]; then
+        tail -n 1 "$folder/complaint" >&2
+        return 1
+    fi
+    if ! echo >"$folder/room" 2>/dev/null; then # The disk may be too full even for the error message.
+        echo "No space left on device" >&2
+        return 1
+    fi
+    sync "$part" || return 1
+    print_size "$part" || return 1
+    echo "sum $(cat "$folder/sum")" || return 1
+    if [ -n "$forwarder_pid" ]; then wait "$forwarder_pid"; fi
 }
 
-# give: state run attempt path offset packing folder address port login. Sends a file that is complete on this host.
+# give: sends a file that is complete on this host.
+# Variables: state run attempt path offset packing folder address port login
 give() {
     line= part=$path
-    begin || return 1
+    start_transfer || return 1
     echo ready
-    telling &
-    handed_on packed &
+    report_progress &
+    forward compress_file &
     wait $!
 }
 
-# adopt STATE RUN ATTEMPT PATH SHA256 PART: renames a part with the right sum to PATH. Prints `whole` or `fenced ATTEMPT`.
+# adopt STATE RUN ATTEMPT PATH SHA256 PART: renames an already verified part to PATH. Prints `whole` or `fenced ATTEMPT`.
 adopt() {
-    newest_is "$1" "$2" "$3" || return 0
+    lock_if_newest "$1" "$2" "$3" || return 0
     rm -f "$4.receiver"
     mv "$6" "$4" && sync "${4%/*}" && echo whole
 }
 
-# forget_key: folder. Deletes the key of a chain that did not start; otherwise the shell that uses it deletes it.
+# forget_key: deletes the key of a transfer that never started. A started transfer deletes its own. Variables: folder
 forget_key() { [ -e "$folder/packed" ] || rm -rf "$folder"; }
 
-begin() {
+start_transfer() {
     pipe=/run/orchestrator-$run.${folder##*.}/pipe
-    trap leave EXIT
+    trap end_transfer EXIT
     trap 'exit 1' HUP INT TERM PIPE
-    renice -n 10 -p "$$" >/dev/null 2>&1 # a live etcd may be serving
+    renice -n 10 -p "$$" >/dev/null 2>&1 # A live etcd may be serving.
     mkdir -p "$folder" && : >"$folder/packed"
 }
 
-size() { stat -c 'at %s' "$1"; }
+end_transfer() {
+    trap '' HUP INT TERM PIPE # After a broken pipe, report_progress sends a second signal, which must not interrupt this.
+    if [ -n "$line" ]; then revoke_key_under_lock -w 10; fi
+    mv "$folder" "$folder.gone" 2>/dev/null # A process that is about to start cannot record its identity, and exits.
+    for process in reader hop; do stop_receiver "$folder.gone/$process"; done
+    rm -rf "$folder.gone" "${pipe%/*}"
+}
 
-telling() { # how it stands; where nobody listens, or somebody has put an end to it, or it cannot be unpacked, all ends
-    while [ -d "$folder" ] && [ ! -s "$folder/complaint" ] && { size "$part" || size "$path"; } 2>/dev/null; do
-        if [ -n "$line" ] && [ -s "$folder/packed" ]; then shut_after -n && line=; fi
+print_size() { stat -c 'at %s' "$1"; }
+
+# Prints the progress until the directory is deleted. Stops the transfer after an error, or if the laptop no longer reads.
+report_progress() {
+    while [ -d "$folder" ] && [ ! -s "$folder/complaint" ]; do
+        print_size "$part" 2>/dev/null || print_size "$path" 2>/dev/null || break
+        if [ -n "$line" ] && [ -s "$folder/packed" ]; then # The sender has logged in, so its key can go.
+            if revoke_key_under_lock -n; then line=; fi
+        fi
         sleep 0.4
     done
     [ -d "$folder" ] || return 0
-    [ ! -s "$folder/complaint" ] || tail -n 1 "$folder/complaint" >&2
+    if [ -s "$folder/complaint" ]; then tail -n 1 "$folder/complaint" >&2; fi
     kill "$$"
 }
 
-shut_after() { # OPTION...: of flock; a later settle does the same
+revoke_key_under_lock() { # FLOCK_OPTION... If this fails, the next settle revokes the key.
     (
-        flock "$@" 9 && shut_out "$run.${folder##*.}" "$user" "$keys" || return 1
+        flock "$@" 9 || return 1
+        revoke_key "$run.${folder##*.}" "$user" "$keys" || return 1
         grep -q " orchestrator-$run" "$keys" 2>/dev/null || rm -f "$state/$run/relay.keys"
     ) 9>>"$state/lock"
 }
 
-leave() {
-    trap '' HUP INT TERM PIPE # its pipe broke, and `telling` ends it for the same reason: a second signal would cut this off
-    [ -z "$line" ] || shut_after -w 10
-    mv "$folder" "$folder.gone" 2>/dev/null # what would begin only now does not, for it cannot write there who it is
-    for one in reader hop; do stop_receiver "$folder.gone/$one"; done
-    rm -rf "$folder.gone" "${pipe%/*}"
-}
-
-arriving() {
+read_input() { # Appends the pipe, or else the laptop's stream, to `packed`.
     {
-        sh -c "$as" as "$folder/reader" cat ${line:+"$pipe"} <&3 >>"$folder/packed" 2>>"$folder/complaint"
+        sh -c "$record_and_exec" sh "$folder/reader" cat ${line:+"$pipe"} <&3 >>"$folder/packed" 2>>"$folder/complaint"
         : >"$folder/end"
     } 2>/dev/null
 }
 
-follow() { # prints the received bytes until `end` exists
+follow_input() { # Prints the received bytes until `end` exists.
     read -r _ reader _ <"$folder/reader"
-    if tail --version 2>/dev/null | grep -q GNU; then # it is woken when there is more, and starts no process for it
+    if tail --version 2>/dev/null | grep -q GNU; then # GNU tail wakes up on new data, without starting a process.
         tail -c +1 -f -s 0.1 --pid="$reader" "$folder/packed" 2>/dev/null
         return
     fi
     exec 4<"$folder/packed" || return 1
-    while :; do # an open file keeps its place from one `cat` to the next
-        ended=
-        [ ! -e "$folder/end" ] || ended=yes
+    while :; do # The open file keeps its position from one `cat` to the next.
+        is_complete=no
+        if [ -e "$folder/end" ]; then is_complete=yes; fi
         cat <&4 || return 1
-        [ -z "$ended" ] || return 0
+        if [ "$is_complete" = yes ]; then return 0; fi
         [ -d "$folder" ] || return 1
         sleep 0.1
     done
 }
 
-unpacked() {
+write_part() { # Appends the decompressed bytes to the part, and hashes the whole part on the way.
     {
-        { head -c "$offset" "$part"; follow | unpack | sh -c "$as" as "$path.receiver" tee -a "$part"; } |
-            sha256 >"$folder/sum.part"
+        {
+            head -c "$offset" "$part"
+            follow_input | decompress | sh -c "$record_and_exec" sh "$path.receiver" tee -a "$part"
+        } | sha256 >"$folder/sum.part"
     } 2>>"$folder/complaint"
     mv "$folder/sum.part" "$folder/sum"
 }
 
-unpack() {
+decompress() {
     case $packing in
     zstd) zstd -dcq ;;
     gzip) gzip -dc ;;
@@ -145,7 +173,7 @@ unpack() {
     esac
 }
 
-packed() {
+compress_file() {
     tail -c "+$((offset + 1))" "$path" |
         case $packing in
         zstd) zstd -qc -1 ;;
@@ -154,48 +182,72 @@ packed() {
         esac
 }
 
-flushed() { # syncs repeatedly, so that little is left to sync at the end
-    exec >/dev/null 2>&1 # a sleep that is left at the end would keep the connection open
+sync_periodically() { # Leaves little to sync at the end.
+    exec >/dev/null 2>&1 # Otherwise the last `sleep` would keep the connection open.
     while [ -d "$folder" ] && [ ! -e "$folder/sum" ]; do
         sync "$part" 2>/dev/null
         sleep 1
     done
 }
 
-handed_on() { # FUNCTION: sends its output to the next host's pipe
-    fast=-oCiphers=^aes128-gcm@openssh.com # before ChaCha20, which takes twice the processor time; OpenSSH 8.0 knows no ^
-    ssh -F /dev/null $fast -G taker >/dev/null 2>&1 || fast=-oCompression=no
-    said=$({ "$1" | sh -c "$as" as "$folder/hop" ssh -F /dev/null -T -p "$port" -i "$folder/key" "$fast" \
+ssh_to_next_host() { # Replaces the shell, so call it only in a pipeline.
+    exec sh -c "$record_and_exec" sh "$folder/hop" ssh -F /dev/null -T -p "$port" -i "$folder/key" "$cipher_option" \
         -o IdentitiesOnly=yes -o IdentityAgent=none -o PreferredAuthentications=publickey -o BatchMode=yes \
         -o StrictHostKeyChecking=yes -o HostKeyAlias=taker -o UserKnownHostsFile="$folder/known_hosts" \
         -o GlobalKnownHostsFile=/dev/null -o UpdateHostKeys=no -o ForwardAgent=no -o ClearAllForwardings=yes \
         -o Compression=no -o LogLevel=ERROR -o ConnectTimeout=10 -o ServerAliveInterval=10 -o ServerAliveCountMax=3 \
-        "$login@$address" 2>&1 >/dev/null; printf ' %s' "$?"; } | tail -c 4096) # the taker may talk without end
-    printf 'gave %s %s\n' "${said##* }" "$(printf %s "${said% *}" | tail -n 1)"
+        "$login@$address"
 }
 
-# let_in: run user keys line pipe. Adds a line to the login's authorized_keys: the key may write to our pipe and do nothing
-# else, and expires in ten minutes. The line is removed when the first bytes arrive.
-let_in() (
-    mkdir -m 711 "${pipe%/*}" && mkfifo -m 600 "$pipe" && chown "$user" "$pipe" || return 1
-    printf '%s %s\n' "$user" "$keys" >>"$state/$run/relay.keys" && sync "$state/$run/relay.keys" || return 1
-    until=$(date -d "@$(($(date +%s) + 600))" +%Y%m%d%H%M%S)
+forward() { # FUNCTION: sends the function's output to the next host's pipe, and prints `gave CODE REASON`.
+    # Prefer AES to ChaCha20, which takes twice the CPU time. OpenSSH 8.0 rejects the ^, and gets a harmless option instead.
+    cipher_option=-oCiphers=^aes128-gcm@openssh.com
+    ssh -F /dev/null $cipher_option -G taker >/dev/null 2>&1 || cipher_option=-oCompression=no
+    # The result is ssh's stderr, a space and its exit status. Keep only the end, because the receiver may print endlessly.
+    result=$({ "$1" | ssh_to_next_host 2>&1 >/dev/null; printf ' %s' "$?"; } | tail -c 4096)
+    printf 'gave %s %s\n' "${result##* }" "$(printf %s "${result% *}" | tail -n 1)"
+}
+
+# authorize_key: adds a line to the user's authorized_keys. The key can only write to our pipe, and expires in ten minutes.
+# The line is removed when the first bytes arrive. Variables: run user keys line pipe
+authorize_key() (
+    mkdir -m 711 "${pipe%/*}" || return 1
+    mkfifo -m 600 "$pipe" || return 1
+    chown "$user" "$pipe" || return 1
+    printf '%s %s\n' "$user" "$keys" >>"$state/$run/relay.keys" || return 1
+    sync "$state/$run/relay.keys" || return 1
+    expiry=$(date -d "@$(($(date +%s) + 600))" +%Y%m%d%H%M%S)
     export run keys mark="orchestrator-$run.${folder##*.}"
-    export entry="restrict,expiry-time=\"$until\",command=\"exec cat >$pipe\" $line"
-    as_login "$user" "$put_in"
+    export entry="restrict,expiry-time=\"$expiry\",command=\"exec cat >$pipe\" $line"
+    run_as_user "$user" "$add_key_script"
 )
-put_in='
+# The line ends with a mark, whose suffixes tell revoke_key what else to undo: we created the directory (.folder), created
+# the file (.file), or added a missing final newline (.open).
+add_key_script='
 umask 077
 give_up() { rm -f "$new"; echo "cannot add a line to $keys" >&2; exit 1; }
-case $(grep -o " orchestrator-$run.*" "$keys" 2>/dev/null) in # of an earlier try that has not ended
+case $(grep -o " orchestrator-$run.*" "$keys" 2>/dev/null) in # Inherit the suffix of an unfinished try.
 *.file*) mark=$mark.file ;;
 *.open*) mark=$mark.open ;;
 esac
-[ -d "${keys%/*}" ] || { mark=$mark.folder && mkdir "${keys%/*}"; } || give_up
-[ -e "$keys" ] || { mark=$mark.file && : >"$keys"; } || give_up
-real=$(readlink -f "$keys") && new=$real.kr-$run && cp -a "$real" "$new" || give_up
-[ -z "$(tail -c 1 "$real")" ] || { mark=$mark.open && echo >>"$new"; } || give_up # no newline at its end: taken out again
+if [ ! -d "${keys%/*}" ]; then
+    mark=$mark.folder
+    mkdir "${keys%/*}" || give_up
+fi
+if [ ! -e "$keys" ]; then
+    mark=$mark.file
+    : >"$keys" || give_up
+fi
+real=$(readlink -f "$keys") || give_up
+new=$real.kr-$run
+cp -a "$real" "$new" || give_up
+if [ -n "$(tail -c 1 "$real")" ]; then
+    mark=$mark.open
+    echo >>"$new" || give_up
+fi
 printf "%s\n" "$entry $mark" >>"$new"
-[ "$(tail -n 1 "$new")" = "$entry $mark" ] && [ "$(head -c "$(stat -c %s "$real")" "$new" | sha256sum)" = "$(sha256sum <"$real")" ] || give_up
-sync "$new" && mv "$new" "$real" || give_up
+[ "$(tail -n 1 "$new")" = "$entry $mark" ] || give_up
+[ "$(head -c "$(stat -c %s "$real")" "$new" | sha256sum)" = "$(sha256sum <"$real")" ] || give_up
+sync "$new" || give_up
+mv "$new" "$real" || give_up
 '

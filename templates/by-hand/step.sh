@@ -1,41 +1,49 @@
 #!/bin/sh
-# step NAME...: carries out these steps of the plan on this host, one after the other. After one that fails, none begins.
-# To repeat it is harmless: a step that is done is not carried out again.
+# step NAME...: runs these steps of the plan on this host, in order, and stops at the first failure.
+# Repeating the command is harmless: a step that has succeeded does not run again.
 cd "$(dirname "$0")" || exit 1
 . ./functions.sh
 read -r host state run <host
 
-carry_out() { # STEP: sets `said` to how it ended
+run_step() { # STEP: sets `output` to the result.
     attempt=$(cat "$state/$run/attempt")
-    case $attempt in *-byhand) ;; *) said="attempt $attempt has taken over this host: another laptop continues the run" && return 1 ;; esac
-    ! grep -qsx 0 "$state/$run/steps/$1"/*/exit || return 0
-    read -r _ limit lets_go again file <"steps/$1"
-    now=$(act_state "$state/$run/steps/$1/$attempt")
-    case $now in
-    waiting* | running*) ;; # it begins now, or still runs
+    case $attempt in
+    *-byhand) ;;
+    *)
+        output="attempt $attempt has taken over this host: another laptop continues the run"
+        return 1
+        ;;
+    esac
+    if grep -qsx 0 "$state/$run/steps/$1"/*/exit; then return 0; fi
+    read -r _ limit leaves_daemon rerunnable script <"steps/$1"
+    if [ "$script" = - ]; then script=; fi
+    case $(action_state "$state/$run/steps/$1/$attempt") in
+    waiting* | running*) ;; # `act` starts the step, or waits for it.
     died*)
-        said="it began, and its end is unknown: find out what it did before you continue"
-        [ "$again" = yes ] && next_attempt || return 1
+        output="it began, and its end is unknown: find out what it did before you continue"
+        [ "$rerunnable" = yes ] || return 1
+        next_attempt || return 1
         ;;
     *) next_attempt || return 1 ;;
     esac
-    text=$(cat echo.sh "steps/$1" && { [ "$file" = - ] || cat "scripts/$file"; }) || return 1
-    said=$(act 86400 "$state" "$run" "$attempt" "$(cat act.sh)" "$1" "$limit" "$lets_go" "$text")
-    case $said in "ended 0"*) ;; *) return 1 ;; esac
+    text=$(cat echo.sh "steps/$1" ${script:+"scripts/$script"}) || return 1
+    output=$(act 86400 "$state" "$run" "$attempt" "$(cat act.sh)" "$1" "$limit" "$leaves_daemon" "$text")
+    case $output in "ended 0"*) return 0 ;; esac
+    return 1
 }
 
-next_attempt() { # what has failed runs again only in a later attempt
-    attempt=$(($(number "$attempt") + 1))-byhand
-    said=$(settle "$state" "$run" "$attempt" 600 | tail -n 1)
-    [ "$said" = settled ]
+next_attempt() { # A failed step can run again only in a later attempt.
+    attempt=$(($(attempt_number "$attempt") + 1))-byhand
+    output=$(settle "$state" "$run" "$attempt" 600 | tail -n 1)
+    [ "$output" = settled ]
 }
 
 for step; do
-    [ -e "steps/$step" ] || { echo "$host has no step $step" && exit 64; }
+    [ -e "steps/$step" ] || { echo "$host has no step $step"; exit 64; }
 done
 for step; do
-    if ! carry_out "$step"; then
-        printf '%s\n' "$said" | grep -v '^ *$'
+    if ! run_step "$step"; then
+        printf '%s\n' "$output" | grep -v '^ *$'
         echo "$host $step: FAILED"
         exit 1
     fi

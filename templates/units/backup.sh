@@ -1,11 +1,14 @@
 #!/bin/sh
-# Written by orchestrator: one backup of etcd of the cluster {{ cluster }}, started by its timer. Needs nothing but this file.
-#   .last  when the newest attempt was, how it ended, and why     .good  when the last good one was, its size, seconds, name
-#   NAME.db  a backup     NAME.db.age  an encrypted one     NAME.json  what was true when it was taken, if that is known
+# Written by orchestrator: takes one etcd backup of the cluster {{ cluster }}. A timer starts this self-contained script.
+#   .last         the time and result of the latest attempt, with the reason
+#   .good         the time, size, duration in seconds and name of the latest good backup
+#   NAME.db       a backup; NAME.db.age is an encrypted one
+#   NAME.json     the backup's metadata, if it could be collected
 # format: {{ format }}
 keep='{{ keep }}' days='{{ days }}' lock=.lock last=.last
 {% include "units/begin.sh" %}
 work='{{ work }}'
+remove_temporary_files() { rm -rf "$work" "$folder/.encrypted" "$folder/.facts"; }
 rm -rf "$work" "$folder/.work"
 mkdir -p "$work/now" || exit 1
 export STATE="$work" RUN=now ATTEMPT=1 STEP=backup
@@ -21,65 +24,86 @@ if [ "$code" = 0 ]; then
     backup=$encrypted
     age {{ recipients }} <"$snapshot" >"$encrypted" 2>"$work/age"
     code=$?
-    head -n 1 "$work/age" >>"$work/log" # the others say where to report faults of age
+    head -n 1 "$work/age" >>"$work/log" # The other lines only say where to report bugs in age.
 fi
 {%- endif %}
-[ "$code" != 0 ] || ( # a backup without facts is still a backup
+if [ "$code" = 0 ]; then ( # A failure here is ignored: a backup without metadata is still a backup.
 {{ facts }}
 set -- {{ shared }}
 {% include "units/facts.sh" %}
-) >"$folder/.facts"
+) >"$folder/.facts"; fi
 name=$cluster-$(date -u -d "@$began" +%Y%m%dt%H%M%Sz)
 file=$name$ending
-if is_held; then # a run has come in between: of what it restores this tells nothing
-    rm -rf "$work" "$folder/.encrypted" "$folder/.facts"
-    tell .last "$began skipped a run of orchestrator has taken this host meanwhile"
+if is_held; then # A run has started meanwhile, and this snapshot says nothing about the data that the run restores.
+    remove_temporary_files
+    write_status .last "$began skipped a run of orchestrator has taken this host meanwhile"
     exit 0
 fi
 if [ "$code" != 0 ] || [ ! -s "$backup" ] || ! mv "$backup" "$folder/$file"; then
-    why=$(tail -n 1 "$work/log" | head -c 200)
-    rm -rf "$work" "$folder/.encrypted" "$folder/.facts" # a full disk has room for the word then
-    tell .last "$began failed ${why:-exit $code}"
-    echo "the backup failed: ${why:-exit $code}" >&2
+    reason=$(tail -n 1 "$work/log" | head -c 200)
+    remove_temporary_files # first, so that a full disk has space for the status
+    write_status .last "$began failed ${reason:-exit $code}"
+    echo "the backup failed: ${reason:-exit $code}" >&2
     exit 1
 fi
-# After the backup: what dies in between leaves a backup without facts, and no facts without a backup.
-[ "$(tail -c 2 "$folder/.facts")" = '}' ] && sync "$folder/.facts" && mv "$folder/.facts" "$folder/$name.json" ||
-    echo "cannot write the facts of $file beside it" >&2
+# The metadata is stored after the backup, so that a crash cannot leave metadata without a backup.
+store_metadata() {
+    [ "$(tail -c 2 "$folder/.facts")" = '}' ] || return 1 # The JSON is incomplete.
+    sync "$folder/.facts" && mv "$folder/.facts" "$folder/$name.json"
+}
+store_metadata || echo "cannot write the metadata of $file" >&2
 sync "$folder/$file" "$folder"
 rm -rf "$work"
-tell .good "$began $(stat -c %s "$folder/$file") $(($(date +%s) - began)) $name" && tell .last "$began good"
+if write_status .good "$began $(stat -c %s "$folder/$file") $(($(date +%s) - began)) $name"; then
+    write_status .last "$began good"
+fi
 
-# Too many and too old ones of this cluster go, in the order of their names, which is that of time. The newest stays.
-oldest=
-[ -z "$days" ] || oldest=$cluster-$(date -u -d "@$((began - days * 86400))" +%Y%m%dt%H%M%Sz)
+# Retention: delete this cluster's backups that exceed `keep` or are older than `days`. The newest always stays.
+kube_system_uid() { # NAME: prints the UID from that backup's metadata, if it was known.
+    grep -o '"kube_system_uid":"[^"][^"]*"' "$folder/$1.json" 2>/dev/null
+}
+is_from_other_cluster() { # NAME. On an empty disk etcd starts a new cluster, whose backups must not displace ours.
+    other_uid=$(kube_system_uid "$1")
+    [ -n "$other_uid" ] && [ "$other_uid" != "$uid" ]
+}
+exceeds_keep() { [ -n "$keep" ] && [ "$remaining" -gt "$keep" ]; }
+is_expired() { # NAME
+    [ -n "$cutoff" ] || return 1
+    [ -z "$last_before_gap" ] || return 1
+    [ "$(printf '%s\n' "$cutoff" "$1" | sort | head -n 1)" = "$1" ]
+}
+uid=$(kube_system_uid "$name")
+cutoff= # the name that a backup would have at the age limit
+if [ -n "$days" ]; then
+    cutoff=$cluster-$(date -u -d "@$((began - days * 86400))" +%Y%m%dt%H%M%Sz)
+fi
+
+# Collect the backups in "$@", oldest first: names sort by time. Those dated in the future are neither counted nor deleted.
 set --
 for path in "$folder/$cluster"-[0-9][0-9][0-9][0-9][0-9][0-9][0-9][0-9]t[0-9][0-9][0-9][0-9][0-9][0-9]z.db*; do
     case $path in *.db | *.db.age) set -- "$@" "$path" ;; esac
-    [ "$path" != "$folder/$file" ] || break # the rest is dated in the future: it does not count, and stays
+    if [ "$path" = "$folder/$file" ]; then break; fi
 done
-# With a clock that is a year ahead all look old. So none is too old that was written before a break of 100 days.
-uid_of() { # NAME: of the namespace kube-system, if it was known then
-    grep -o '"kube_system_uid":"[^"][^"]*"' "$folder/$1.json" 2>/dev/null
-}
-now=$(date +%s) before='' last='' break='' uid=$(uid_of "$name")
+
+# If the clock jumps a year ahead, every backup looks old. So backups from before a gap of 100 days never expire.
+now=$(date +%s) previous='' previous_mtime='' last_before_gap=''
 for path; do
-    at=$(stat -c %Y "$path")
-    [ "$at" -le "$now" ] || continue
-    [ "$((at - ${before:-$at}))" -le 8640000 ] || break=$last
-    before=$at last=$path
-done
-for path; do
-    before_break=$break
-    [ "$path" != "$break" ] || break=
-    left=$#
-    [ "$left" -gt 1 ] || break
-    shift
-    old=${path##*/}
-    case $(uid_of "${old%.db*}") in '' | "$uid") ;; *) continue ;; esac # on an empty disk, etcd begins an empty cluster
-    if [ -n "$keep" ] && [ "$left" -gt "$keep" ]; then
-        rm -f "${path%.db*}.json" "$path"
-    elif [ -n "$oldest" ] && [ -z "$before_break" ] && [ "$(printf '%s\n' "$oldest" "${old%.db*}" | sort | head -n 1)" = "${old%.db*}" ]; then
-        rm -f "${path%.db*}.json" "$path"
+    mtime=$(stat -c %Y "$path")
+    [ "$mtime" -le "$now" ] || continue
+    if [ -n "$previous" ] && [ $((mtime - previous_mtime)) -gt $((100 * 86400)) ]; then
+        last_before_gap=$previous
     fi
+    previous=$path previous_mtime=$mtime
+done
+
+remaining=$# # this backup and all newer ones
+for path; do
+    [ "$remaining" -gt 1 ] || break
+    old_name=${path##*/}
+    old_name=${old_name%.db*}
+    if ! is_from_other_cluster "$old_name"; then
+        if exceeds_keep || is_expired "$old_name"; then rm -f "${path%.db*}.json" "$path"; fi
+    fi
+    if [ "$path" = "$last_before_gap" ]; then last_before_gap=; fi # The backups after the gap can expire.
+    remaining=$((remaining - 1))
 done

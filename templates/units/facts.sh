@@ -1,51 +1,60 @@
-# Part of backup.sh: prints as JSON what is true while a backup is taken: what `orchestrator backup` writes beside its own,
-# except what only a reading of every page would give. What cannot be read is empty, or left out. Of keys it prints sums and
-# names only.
+# Part of backup.sh: prints the backup's metadata as JSON. It matches the metadata of `orchestrator backup`, without the
+# fields that require reading every page. Whatever cannot be read is empty or omitted. Of secret keys, only checksums and
+# names are printed.
 # values: snapshot encrypted began known prefix encryption shared...
 # values: client_url client_address client_ca client_cert client_key peer_url peer_address peer_ca peer_cert peer_key
-#   encrypted   the file that is stored if it is not the snapshot itself, or empty
-#   began       when the backup began
-#   known       JSON that was known when this was written
-#   prefix      of the API server's keys
-#   shared      of each file that all masters must share its PATH, and that path as JSON
-{% include "host/lib/ask_peer.sh" %}
-{% include "host/lib/ask_client.sh" %}
+#   encrypted   the encrypted file that is stored instead of the snapshot, or empty
+#   began       when the backup started
+#   known       JSON fields that were known when the schedule was installed
+#   prefix      the prefix of the API server's keys
+#   shared      for each file that all masters must share: its path, then its path as JSON
+{% include "host/lib/query_peer.sh" %}
+{% include "host/lib/query_client.sh" %}
 {% include "host/lib/encryption_keys.sh" %}
-encryption_names() { # FILE: `"PROVIDER NAME"` for each of its keys, with commas
+encryption_names() { # FILE: prints `"PROVIDER NAME"` for each key, separated by commas.
     provider= comma=
     encryption_keys "$1" | while IFS=: read -r word key; do
         word=$(printf %s "$word" | tr -d ' -') key=$(printf %s "$key" | tr -d " \"'")
-        case $word in
-        name) shown="${provider:+$provider }$key" ;;
-        *) shown=$word provider=$word ;;
-        esac
-        case $word in name | identity) printf '%s"%s"' "$comma" "$shown" && comma=, ;; esac
+        if [ "$word" = name ]; then
+            label="${provider:+$provider }$key"
+        else
+            label=$word provider=$word
+        fi
+        if [ "$word" = name ] || [ "$word" = identity ]; then
+            printf '%s"%s"' "$comma" "$label"
+            comma=,
+        fi
     done
 }
-sums() { # PATH JSON...: `JSON:"SHA256"` for each that can be read, with commas
+checksums() { # PATH JSON...: prints `JSON:"SHA256"` for each readable file, separated by commas.
     comma=
     while [ "$#" -gt 1 ]; do
-        ! sum=$(sha256sum <"$1") || { printf '%s%s:"%s"' "$comma" "$2" "${sum%% *}" && comma=,; }
+        if sum=$(sha256sum <"$1"); then
+            printf '%s%s:"%s"' "$comma" "$2" "${sum%% *}"
+            comma=,
+        fi
         shift 2
     done 2>/dev/null
 }
-version=$(ask_peer /version | grep -o '"etcdserver":"[0-9A-Za-z.+-]*"' | cut -d '"' -f 4)
-id=$(ask_peer /members | grep -io '^x-etcd-cluster-id: *[0-9a-f]*' | cut -d ' ' -f 2)
-uid=$(ask_kube_system "$prefix" | grep -o '"value":"[^"]*"' | cut -d '"' -f 4 | base64 -d |
+version=$(query_peer /version | grep -o '"etcdserver":"[0-9A-Za-z.+-]*"' | cut -d '"' -f 4)
+id=$(query_peer /members | grep -io '^x-etcd-cluster-id: *[0-9a-f]*' | cut -d ' ' -f 2)
+uid=$(query_kube_system "$prefix" | grep -o '"value":"[^"]*"' | cut -d '"' -f 4 | base64 -d |
     grep -aoE '[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}' | head -n 1)
 quorum=true
-case $(ask_health) in *'"health":"false"'*) quorum=false ;; esac
-measure() { # FILE
-    whole=$(stat -c %s "$1") && sum=$(sha256sum <"$1") || exit 1
-    printf '"size_bytes":%s, "sha256":"%s"' "$whole" "${sum%% *}"
+case $(query_health) in *'"health":"false"'*) quorum=false ;; esac
+size_and_checksum() { # FILE
+    size=$(stat -c %s "$1") || exit 1
+    sum=$(sha256sum <"$1") || exit 1
+    printf '"size_bytes":%s, "sha256":"%s"' "$size" "${sum%% *}"
 }
-clear=$(measure "$snapshot") && packed=null || exit 1
+plain=$(size_and_checksum "$snapshot") || exit 1
+packed=null
 if [ -n "$encrypted" ]; then
-    packed=$(measure "$encrypted") || exit 1
+    packed=$(size_and_checksum "$encrypted") || exit 1
     packed="{$packed, \"ending\":\".age\"}"
 fi
 names=
-[ ! -r "$encryption" ] || names=$(encryption_names "$encryption")
+if [ -r "$encryption" ]; then names=$(encryption_names "$encryption"); fi
 printf '{ %s, "taken_at_utc":"%s", "etcd_version":"%s", "cluster_id":"%s", "kube_system_uid":"%s", "snapshot":{ %s }, "packed":%s, ' \
-    "$known" "$(date -u -d "@$began" +%Y-%m-%dT%H:%M:%SZ)" "$version" "$id" "$uid" "$clear" "$packed" &&
-    printf '"shared_files":{ %s }, "encryption_keys":[%s], "has_quorum":%s}\n' "$(sums "$@")" "$names" "$quorum"
+    "$known" "$(date -u -d "@$began" +%Y-%m-%dT%H:%M:%SZ)" "$version" "$id" "$uid" "$plain" "$packed" &&
+    printf '"shared_files":{ %s }, "encryption_keys":[%s], "has_quorum":%s}\n' "$(checksums "$@")" "$names" "$quorum"

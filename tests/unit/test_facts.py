@@ -13,7 +13,7 @@ SCRIPTS = ROOT / "templates" / "host"
 PACKAGE = ROOT / "orchestrator"
 
 _COMMENT = re.compile(r"(^|\s)#\s.*$", re.MULTILINE)
-_PRINTED = re.compile(r"""(?<![\w."'-])(?:fact|told) +("[^"\n]+"|[\w:$]+)""")
+_PRINTED = re.compile(r"""(?<![\w."'-])(?:begin_fact|fact) +("[^"\n]+"|[\w:$]+)""")
 _FILLED_IN = re.compile(r"\$\{[^}]*\}|\$\w+?(?=_|\W|$)")
 _HOLDERS = ("fact", "facts")
 

@@ -1,32 +1,32 @@
-# Clears the alarms that came with the snapshot. They name members that are gone, and keep etcd read-only.
+# Clears the alarms that came with the snapshot. They refer to members that no longer exist, and keep etcd read-only.
 # values: member client_url client_address client_ca client_cert client_key peer_cert peer_key
-#   client_url    and what follows: of this host's member, which is asked; MEMBER is its folder
-# It asks etcd's gateway; if that is off or refuses, it runs etcdctl, of the host or of etcd's container.
-{% include "host/lib/ask_client.sh" %}
+#   client_url    with the values after it: this host's member, whose directory is MEMBER
+# Uses etcd's gateway. If that is off or refuses, runs etcdctl from the host or from etcd's container.
+{% include "host/lib/query_client.sh" %}
 {% include "host/lib/etcd_tools.sh" %}
-ask() { ask_client POST /v3/maintenance/alarm "$1"; }
-by_etcdctl() {
+alarm_request() { query_client POST /v3/maintenance/alarm "$1"; }
+disarm_with_etcdctl() {
     set -- --endpoints "$client_url" ${client_ca:+--cacert "$client_ca" --cert "$peer_cert" --key "$peer_key"}
-    for etcdctl in $(etcdctls "$member"); do
-        ETCDCTL_API=3 "$etcdctl" "$@" alarm disarm && return
+    for etcdctl in $(find_etcdctls "$member"); do
+        if ETCDCTL_API=3 "$etcdctl" "$@" alarm disarm; then return 0; fi
     done
     return 1
 }
-left=30
-while [ "$left" -gt 0 ]; do
-    answer=$(ask '{"action":"GET"}')
-    case $answer in
+tries_left=30
+while [ "$tries_left" -gt 0 ]; do
+    response=$(alarm_request '{"action":"GET"}')
+    case $response in
     *'"memberID"'*)
-        printf '%s\n' "$answer" | tr '{' '\n' | grep '"memberID"' | while read -r line; do
+        printf '%s\n' "$response" | tr '{' '\n' | grep '"memberID"' | while read -r line; do
             id=${line#*'"memberID":"'} kind=${line#*'"alarm":"'}
-            ask "{\"action\":\"DEACTIVATE\",\"memberID\":\"${id%%\"*}\",\"alarm\":\"${kind%%\"*}\"}" >/dev/null
+            alarm_request "{\"action\":\"DEACTIVATE\",\"memberID\":\"${id%%\"*}\",\"alarm\":\"${kind%%\"*}\"}" >/dev/null
         done
         ;;
     HTTP/*' 200 '*) exit 0 ;;
-    HTTP/1.?' 4'*) ! by_etcdctl || exit 0 ;;
+    HTTP/1.?' 4'*) if disarm_with_etcdctl; then exit 0; fi ;;
     esac
-    left=$((left - 1))
+    tries_left=$((tries_left - 1))
     sleep 1
 done
-echo "the member at $client_url still has an alarm: run \`etcdctl alarm disarm\`; it said: $answer"
+echo "the member at $client_url still has an alarm: run \`etcdctl alarm disarm\`; it said: $response"
 exit 1

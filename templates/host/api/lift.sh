@@ -1,4 +1,4 @@
-# Removes the hold file: the units may start again.
+# Removes the hold file, so that the units can start again.
 # values: [undone]
-#   undone   the run whose hold it is, if this run undoes it
+#   undone   the run that owns the hold, if this run undoes it
 {% include "host/lib/lift.sh" %}

@@ -1,5 +1,5 @@
 # Moves the API server's manifest back, so that kubelet starts it.
 # values: manifests aside kubelet files...
-#   kubelet   its unit: where etcd is no pod, nothing has started it yet
+#   kubelet   kubelet's unit; if etcd is not a pod, nothing has started kubelet yet
 {% include "host/lib/move_manifests_back.sh" %}
 systemctl start --no-block -- "$kubelet"

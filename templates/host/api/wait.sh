@@ -1,6 +1,6 @@
-# Gives the API server on this host time to become ready before the controllers start. Never fails: they start in any case.
+# Gives the API server on this host time to become ready before the controllers start. Never fails: they start regardless.
 # values: port seconds [private] [kubeconfig] addresses...
-#   private   a folder for the client's key while this runs
+#   private   a directory that holds the client's key while this script runs
 # A controller-manager that finds no API server for ten seconds exits, and kubelet delays its next start.
 {% include "host/lib/api_ready.sh" %}
 deadline=$(($(date +%s) + seconds))

@@ -1,18 +1,25 @@
-# Writes an archive of configuration, certificates and keys to standard output; what it leaves out, to standard error.
+# Writes an archive of configuration, certificates and keys to standard output, and lists omitted files on standard error.
 # values: paths...
-# Not among them: old data that `kubeadm upgrade` or a run has set aside, and our own drop-ins.
+# Old data that `kubeadm upgrade` or a run has set aside is excluded, and so are our own drop-ins.
 command -v tar >/dev/null || { echo "tar is not installed" >&2; exit 1; }
-for path; do
+for path; do # Keep in "$@" only the paths to archive.
     shift
-    case $path in *.service) [ ! -L "$path" ] || { echo "left out: $path is a link" >&2; continue; } ;; esac
-    [ ! -e "$path" ] || set -- "$@" "$path"
+    case $path in
+    *.service)
+        if [ -L "$path" ]; then
+            echo "left out: $path is a link" >&2
+            continue
+        fi
+        ;;
+    esac
+    if [ -e "$path" ]; then set -- "$@" "$path"; fi
 done
 [ "$#" -gt 0 ] || { echo "none of the expected files exists" >&2; exit 1; }
-others='-name *.kr-* -o -name 50-orchestrator-hold.conf -o -path */kubernetes/tmp'
-label=
-[ ! -e /sys/fs/selinux/enforce ] || label=--selinux
-set -f # the patterns are for find
-find "$@" \( $others \) -prune -o -type f -size +2048k -printf 'left out: %p is larger than 2 MiB\n' >&2 &&
-    find "$@" \( $others \) -prune -o \( -type d -o -type l -o -type f ! -size +2048k \) -print0 |
+excluded='-name *.kr-* -o -name 50-orchestrator-hold.conf -o -path */kubernetes/tmp'
+selinux_option=
+if [ -e /sys/fs/selinux/enforce ]; then selinux_option=--selinux; fi
+set -f # The patterns are for find, not for the shell.
+find "$@" \( $excluded \) -prune -o -type f -size +2048k -printf 'left out: %p is larger than 2 MiB\n' >&2 || exit
+find "$@" \( $excluded \) -prune -o \( -type d -o -type l -o -type f ! -size +2048k \) -print0 |
     tar --create --file=- --format=posix --pax-option=delete=atime,delete=ctime --absolute-names \
-        --null --no-recursion --files-from=- $label
+        --null --no-recursion --files-from=- $selinux_option

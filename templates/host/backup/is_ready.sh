@@ -1,8 +1,8 @@
-# Exits 0 if this host can take scheduled backups: only root can change their folder, and `age`, if it is needed, encrypts
-# for these keys. Otherwise it says why not.
+# Exits 0 if this host can take scheduled backups: only root can change their directory, and `age`, if needed, accepts the
+# recipients' keys. Otherwise prints the reason.
 # values: folder [on_failure] recipients...
 #   on_failure   a unit that systemd must be able to load
-#   recipients   `-r` and a public key by turns; none if backups are not encrypted
+#   recipients   pairs of `-r` and a public key; none if backups are not encrypted
 {% include "host/lib/is_trusted.sh" %}
 is_private "$folder" || exit 1
 if [ -n "$on_failure" ]; then
@@ -14,4 +14,4 @@ if [ -n "$on_failure" ]; then
 fi
 [ "$#" -gt 0 ] || exit 0
 command -v age >/dev/null || { echo "the program age is not installed"; exit 1; }
-said=$(age "$@" </dev/null 2>&1 >/dev/null) || { echo "$said" | head -n 1; exit 1; }
+error=$(age "$@" </dev/null 2>&1 >/dev/null) || { echo "$error" | head -n 1; exit 1; }

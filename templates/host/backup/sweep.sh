@@ -1,7 +1,7 @@
-# Removes snapshots that backups and salvages have left here because their laptop died, a day old or older: each holds every
-# Secret of the cluster. All of them ran this step. A restore's own safety snapshot stays, because that run has a plan.
+# Removes snapshots older than a day that backups and salvages left here when their laptop died, because each contains every
+# Secret of the cluster. All such runs ran this step. A restore's safety snapshot stays; its run is recognized by its plan.
 for steps in "$STATE"/*/steps/"$STEP"; do
-    folder=${steps%/steps/*}
-    [ -d "$steps" ] && [ ! -e "$folder/plan.json" ] || continue
-    find "$folder" -maxdepth 1 \( -name 'safety.db*' -o -name salvage \) -mmin +1440 -exec rm -rf {} + || exit 1
+    run_directory=${steps%/steps/*}
+    if [ ! -d "$steps" ] || [ -e "$run_directory/plan.json" ]; then continue; fi
+    find "$run_directory" -maxdepth 1 \( -name 'safety.db*' -o -name salvage \) -mmin +1440 -exec rm -rf {} + || exit 1
 done

@@ -1,4 +1,4 @@
-# Deletes the heartbeat of an attempt that has ended, so that the next laptop need not wait for silence. If another run holds
-# the host, it is that run's heartbeat, and stays.
+# Deletes the heartbeat of a finished attempt, so that the next laptop need not wait for it to expire. If another run has
+# claimed the host, the heartbeat belongs to that run and stays.
 # values:
-! grep -qs "\"run\":\"$RUN\"" "$STATE/claim" || rm -f "$STATE/alive"
+if grep -qs "\"run\":\"$RUN\"" "$STATE/claim"; then rm -f "$STATE/alive"; fi

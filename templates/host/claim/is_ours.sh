@@ -1,6 +1,6 @@
-# Exits 0 if this run holds the host.
+# Exits 0 if this run has claimed the host.
 # values: state run
 {% include "host/lib/holder.sh" %}
-grep -q "\"run\":\"$run\"" "$state/claim" 2>/dev/null && exit 0
-holder "$state/claim"
+if grep -q "\"run\":\"$run\"" "$state/claim" 2>/dev/null; then exit 0; fi
+describe_holder "$state/claim"
 exit 1

@@ -1,8 +1,7 @@
-# Renames a restore.db that run UNDONE has left: etcd's pod would restore that file when it starts.
+# Renames a restore.db that run UNDONE left behind, because etcd's pod would restore that file on its next start.
 # values: data undone
 {% include "host/lib/act.sh" %}
+{% include "host/lib/cancel_scheduled_restore.sh" %}
 refuse_unless_held
 [ -e "$data/restore.db" ] || exit 0
-aside=$data/restore.db.kr-$undone
-[ ! -e "$aside" ] || aside=$aside-$RUN
-mv "$data/restore.db" "$aside" && sync "$data"
+cancel_scheduled_restore

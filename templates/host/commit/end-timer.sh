@@ -1,4 +1,4 @@
-# Ends the timers of a backup schedule, and removes its files. The backups stay.
+# Stops the timers of a backup schedule and removes its files. The backups stay.
 # values: files...
 {% include "host/lib/act.sh" %}
 {% include "host/lib/remove_units.sh" %}

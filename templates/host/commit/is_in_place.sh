@@ -1,4 +1,4 @@
-# Exits 0 if these paths are as in the archive.
+# Exits 0 if these paths match the archive.
 # values: from paths...
 {% include "host/lib/put_files.sh" %}
 code=0

@@ -1,9 +1,10 @@
-# Exits 0 if the restored data is in its place, or this run has let the host start since.
+# Exits 0 if the restored data is in place, or if this run has since allowed the host to start.
 # values: state run member [wal] lifts
-#   lifts   the folder of the step that lets the host start
+#   lifts   the directory of the step that allows the host to start
 {% include "host/lib/member_files.sh" %}
-{% include "host/lib/lifted.sh" %}
+{% include "host/lib/exit_if_lifted.sh" %}
 [ -d "$member" ] || { echo "$member does not exist"; exit 1; }
-[ "$(list_restored "$member" "$wal" 2>/dev/null)" = "$(cat "$state/$run/staged")" ] && exit 0
-echo "$member is not what this run has restored"
-exit 1
+if [ "$(list_restored "$member" "$wal" 2>/dev/null)" != "$(cat "$state/$run/staged")" ]; then
+    echo "$member is not what this run has restored"
+    exit 1
+fi

@@ -1,25 +1,31 @@
-# Exits 0 if the pod has obeyed, and left a new command-result. Until then it prints the last line of the pod's log since
-# it was told (vendor's page, "Restoring single etcd instance": the log has the result too).
+# Exits 0 if the pod has carried out the command and written a new command-result. Until then, prints the last line that
+# the pod has logged since the command (vendor's page, "Restoring single etcd instance": the log has the result too).
 # values: state run data
 before=$state/$run/result.before
 [ -e "$before" ] || { echo "not scheduled yet"; exit 1; }
 last_log_line() {
-    # shellcheck disable=SC2012 # the names of pods have no blanks
-    newest=$(ls -t /var/log/pods/kube-system_k8s-etcd-*/etcd/*.log 2>/dev/null | head -n 1)
-    if [ -n "$newest" ] && [ ! -L "$newest" ]; then # a CRI runtime's lines are TIME STREAM TAG TEXT; Docker's files are links
-        [ ! "$newest" -nt "$before" ] || tail -n 1 "$newest" | cut -d ' ' -f 4-
+    # shellcheck disable=SC2012 # pod names contain no spaces
+    log=$(ls -t /var/log/pods/kube-system_k8s-etcd-*/etcd/*.log 2>/dev/null | head -n 1)
+    if [ -n "$log" ] && [ ! -L "$log" ]; then # A CRI runtime writes TIME STREAM TAG TEXT. Docker's logs are links.
+        if [ "$log" -nt "$before" ]; then tail -n 1 "$log" | cut -d ' ' -f 4-; fi
         return
     fi
-    newest=$(timeout 10 docker ps --all --quiet --filter name=k8s_etcd_k8s-etcd- 2>/dev/null | head -n 1)
-    [ -z "$newest" ] || timeout 10 docker logs --since "$(stat -c %Y "$before")" --tail 1 "$newest" 2>&1
+    container=$(timeout 10 docker ps --all --quiet --filter name=k8s_etcd_k8s-etcd- 2>/dev/null | head -n 1)
+    [ -n "$container" ] || return 0
+    timeout 10 docker logs --since "$(stat -c %Y "$before")" --tail 1 "$container" 2>&1
 }
 not_yet() {
-    said=$(last_log_line | head -c 300)
-    echo "$1${said:+; its log: $said}"
+    line=$(last_log_line | head -c 300)
+    echo "$1${line:+; its log: $line}"
     exit 1
 }
-[ ! -e "$data/command" ] || not_yet "$data/command still exists: the pod has not read it, or is carrying it out"
-now=$(stat -c '%i %s %y' "$data/command-result" 2>/dev/null)
-[ "$now" != "$(cat "$before")" ] || not_yet "the pod has left no new $data/command-result"
-said=$(head -c 400 "$data/command-result" | tr '\n' ' ')
-case $said in *fail* | *rror*) echo "the pod says: $said"; exit 1 ;; esac
+if [ -e "$data/command" ]; then
+    not_yet "$data/command still exists: the pod has not read it, or is carrying it out"
+fi
+if [ "$(stat -c '%i %s %y' "$data/command-result" 2>/dev/null)" = "$(cat "$before")" ]; then
+    not_yet "the pod has left no new $data/command-result"
+fi
+result=$(head -c 400 "$data/command-result" | tr '\n' ' ')
+case $result in
+*fail* | *rror*) echo "the pod says: $result"; exit 1 ;;
+esac

@@ -1,4 +1,4 @@
-# Exits 0 if the old data is back in its place, and nothing is scheduled.
+# Exits 0 if the old data is back in place and no restore is scheduled.
 # values: state run data member
 list=$state/$run/returned
 [ -e "$list" ] || { echo "the old data is not back yet"; exit 1; }

@@ -1,3 +1,5 @@
-# Exits 0 if none of the files of the schedule exists.
+# Exits 0 if none of the schedule's files exists.
 # values: files...
-for path; do [ ! -e "$path" ] || { echo "$path exists"; exit 1; }; done
+for path; do
+    [ ! -e "$path" ] || { echo "$path exists"; exit 1; }
+done

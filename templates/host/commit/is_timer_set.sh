@@ -1,12 +1,17 @@
-# Exits 0 if each file of the schedule is as planned, and its timers run.
+# Exits 0 if each of the schedule's files is as planned and its timers are active.
 # values: files...
-#   files   PATH and SHA256 by turns; a file without SHA256 must not exist
+#   files   pairs of PATH and SHA256; a file with an empty SHA256 must not exist
 while [ "$#" -gt 0 ]; do
-    if [ -z "$2" ]; then
-        [ ! -e "$1" ] || { echo "$1 exists"; exit 1; }
+    path=$1 sha256=$2
+    if [ -z "$sha256" ]; then
+        [ ! -e "$path" ] || { echo "$path exists"; exit 1; }
+    elif [ ! -e "$path" ] || [ "$(sha256sum <"$path")" != "$sha256  -" ]; then
+        echo "$path is not as planned"
+        exit 1
     else
-        [ -e "$1" ] && [ "$(sha256sum <"$1")" = "$2  -" ] || { echo "$1 is not as planned"; exit 1; }
-        case $1 in *.timer) systemctl is-active --quiet "${1##*/}" || { echo "${1##*/} does not run"; exit 1; } ;; esac
+        case $path in
+        *.timer) systemctl is-active --quiet "${path##*/}" || { echo "${path##*/} does not run"; exit 1; } ;;
+        esac
     fi
     shift 2
 done

@@ -1,6 +1,6 @@
-# Exits 0 if that run has started nothing.
+# Exits 0 if the run has not started any service.
 # values: run starts
-#   starts   the beginning of the folders of all steps that start something
+#   starts   the common path prefix of the directories of all steps that start a service
 for started in "$starts"*/*/started; do
     [ ! -e "$started" ] || { echo "run $run has begun to start services"; exit 1; }
 done

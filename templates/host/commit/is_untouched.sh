@@ -1,6 +1,6 @@
-# Exits 0 if the old data is in its place, and nothing is scheduled for the next start.
+# Exits 0 if the old data is in place and no restore is scheduled for the next start.
 # values: state undone data member kept
 {% include "host/lib/old_data.sh" %}
-finds_old_data "$state" || exit 1
+check_old_data "$state" || exit 1
 [ ! -e "$kept" ] || { echo "the old data is in $kept"; exit 1; }
 {% include "host/lib/nothing_scheduled.sh" %}

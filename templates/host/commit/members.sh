@@ -1,53 +1,68 @@
-# Makes the cluster forget one member, NAME at PEER_URL, and add it again: as a new member, with a new id, not started yet.
+# Removes the member NAME at PEER_URL from the cluster, and adds it again as a new, unstarted member with a new id.
 # values: name peer_url client_url client_address client_ca client_cert client_key peer_cert peer_key member [learner]
 # values: [peer_urls]
-#   peer_urls     all of its peer URLs, joined by commas, if it has more than PEER_URL
-#   client_url    and what follows: of this host's member, which is asked; MEMBER is its folder
-#   learner       not empty: it does not vote until it is promoted, so that the others keep their quorum meanwhile
-#   RUN/members   it is done: from then on the new member may have started, and must not be removed again
+#   peer_urls     all of the member's peer URLs, separated by commas, if it has more than PEER_URL
+#   client_url    with the values up to MEMBER: this host's member, which receives the requests
+#   learner       not empty to add a learner, which does not vote until promoted, so that the others keep their quorum
+#   RUN/members   marks success: from then on the new member may have started, and must not be removed again
 {% include "host/lib/act.sh" %}
 {% include "host/lib/member_list.sh" %}
-done=$STATE/$RUN/members
-[ ! -e "$done" ] || exit 0
+marker=$STATE/$RUN/members
+if [ -e "$marker" ]; then exit 0; fi
 
-list_members() { # ID NAME PEER_URL of every member; `-` for the name of one that has not started
+list_members() { # Prints ID NAME PEER_URL for every member. NAME is `-` if the member has not started.
     members_json | while read -r line; do
-        id=${line#*'"ID":'} id=${id#\"} called=${line#*'"name":"'} url=${line#*'"peerURLs":["'}
-        [ "$called" != "$line" ] || called=-
-        echo "${id%%[!0-9]*} ${called%%\"*} ${url%%\"*}"
+        id=${line#*'"ID":'} id=${id#\"} member_name=${line#*'"name":"'} url=${line#*'"peerURLs":["'}
+        if [ "$member_name" = "$line" ]; then member_name=-; fi
+        echo "${id%%[!0-9]*} ${member_name%%\"*} ${url%%\"*}"
     done
 }
-remove() {
-    if [ -z "$etcdctl" ]; then gateway remove "{\"ID\":\"$1\"}"; else by_etcdctl member remove "$(printf %x "$1")"; fi
+old_member_ids() { # Prints the ids of the started members that have NAME or PEER_URL.
+    echo "$members" | while read -r id member_name url; do
+        if [ "$member_name" = - ]; then continue; fi
+        if [ "$member_name" = "$name" ] || [ "$url" = "$peer_url" ]; then echo "$id"; fi
+    done
 }
-add() {
+is_added() { # Succeeds if an unstarted member has PEER_URL.
+    newline='
+'
+    case $members$newline in *" - $peer_url$newline"*) return 0 ;; esac
+    return 1
+}
+remove_member() { # ID
+    if [ -z "$etcdctl" ]; then
+        gateway remove "{\"ID\":\"$1\"}"
+    else
+        run_etcdctl member remove "$(printf %x "$1")"
+    fi
+}
+add_member() {
     urls=${peer_urls:-$peer_url}
     if [ -z "$etcdctl" ]; then
         gateway add "{\"peerURLs\":[\"$(echo "$urls" | sed 's/,/","/g')\"]${learner:+,\"isLearner\":true}}"
     else
-        by_etcdctl member add "$name" --peer-urls "$urls" ${learner:+--learner}
+        run_etcdctl member add "$name" --peer-urls "$urls" ${learner:+--learner}
     fi
 }
-said=
-left=30 # etcd adds a member only when the others have been connected for 5 s (etcd 3.5, server/etcdserver/server.go)
+# etcd adds a member only after the others have been connected for 5 s (etcd 3.5, server/etcdserver/server.go).
+tries_left=30
 while :; do
-    before=$(list_members)
-    [ -n "$before" ] || { echo "the member at $client_url does not list its members"; exit 1; }
-    old=$(echo "$before" | while read -r id called url; do
-        [ "$called" != - ] && { [ "$called" = "$name" ] || [ "$url" = "$peer_url" ]; } && echo "$id"
-    done)
-    case $old in *[!0-9]*) refuse "$name and $peer_url are two members: only one is to be replaced" ;; esac
-    if [ -n "$old" ]; then
-        said=$(remove "$old")
+    members=$(list_members)
+    [ -n "$members" ] || { echo "the member at $client_url does not list its members"; exit 1; }
+    old_id=$(old_member_ids)
+    case $old_id in
+    *[!0-9]*) refuse "$name and $peer_url are two members: only one is to be replaced" ;; # more than one line
+    esac
+    if [ -n "$old_id" ]; then
+        response=$(remove_member "$old_id")
+    elif is_added; then
+        break
     else
-        case "$before
-" in *" - $peer_url
-"*) break ;; esac
-        said=$(add)
+        response=$(add_member)
     fi
-    left=$((left - 1))
-    [ "$left" -gt 0 ] || { echo "the others do not add it: $said"; exit 1; }
+    tries_left=$((tries_left - 1))
+    [ "$tries_left" -gt 0 ] || { echo "the others do not add it: $response"; exit 1; }
     sleep 1
 done
-echo "$before"
-echo "done" >"$done.part" && publish "$done"
+echo "$members"
+echo "done" >"$marker.part" && publish "$marker"

@@ -1,3 +1,3 @@
-# Copies the snapshot into the run's folder again.
+# Copies the snapshot into the run's directory again.
 # values: source path sha256
 {% include "host/lib/copy_snapshot.sh" %}

@@ -1,5 +1,5 @@
-# Puts the restored data in its place, by a rename; before that, file by file, a log in a folder of its own: without data
-# it starts nothing. The place is free, because the old data was set aside.
+# Renames the restored data into place, where the old data was until it was set aside. A separate WAL is moved first,
+# file by file, because etcd cannot start on a WAL alone.
 # values: staged member [staged_wal] [wal]
 {% include "host/lib/act.sh" %}
 {% include "host/lib/member_files.sh" %}
@@ -14,9 +14,11 @@ if [ -n "$wal" ]; then
     rmdir "$staged_wal" 2>/dev/null
 fi
 if [ -e "$staged/member" ]; then
-    [ ! -e "$member" ] || refuse "$member already exists"
-    [ -z "$wal" ] || [ "$(list_restored "$staged/member" "$wal")" = "$(cat "$list")" ] ||
+    if [ -e "$member" ]; then refuse "$member already exists"; fi
+    if [ -n "$wal" ] && [ "$(list_restored "$staged/member" "$wal")" != "$(cat "$list")" ]; then
         refuse "$staged and the log in $wal are not what was restored"
-    rename "$staged/member" "$member" && sync "${member%/*}" "$staged" || exit 1
+    fi
+    rename "$staged/member" "$member" || exit 1
+    sync "${member%/*}" "$staged" || exit 1
 fi
 rmdir "$staged" 2>/dev/null || :

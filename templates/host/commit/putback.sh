@@ -1,14 +1,19 @@
-# Puts the old data that run UNDONE has set aside back, before anything was started on its copy, and removes the copy.
+# Puts back the old data that run UNDONE set aside, and deletes the copy of it. Nothing has started on that copy yet.
 # values: member kept undone
 {% include "host/lib/act.sh" %}
 {% include "host/lib/old_data.sh" %}
-finds_old_data "$STATE" || exit 3
+check_old_data "$STATE" || exit 3
 copy=$kept.copy
-[ -e "$kept" ] || exec rm -rf "$kept.part" "$copy"
+if [ ! -e "$kept" ]; then # The old data is already in place.
+    exec rm -rf "$kept.part" "$copy"
+fi
 refuse_unless_held "$undone"
 lock_member "$member"
 if [ -e "$member" ]; then
-    [ ! -e "$copy" ] || refuse "both $member and $copy exist"
-    rename "$member" "$copy" && sync "${kept%/*}" "${member%/*}" || exit 1
+    if [ -e "$copy" ]; then refuse "both $member and $copy exist"; fi
+    rename "$member" "$copy" || exit 1
+    sync "${kept%/*}" "${member%/*}" || exit 1
 fi
-rename "$kept" "$member" && sync "${kept%/*}" "${member%/*}" && rm -rf "$kept.part" "$copy"
+rename "$kept" "$member" || exit
+sync "${kept%/*}" "${member%/*}" || exit
+rm -rf "$kept.part" "$copy"

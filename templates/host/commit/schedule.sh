@@ -1,6 +1,6 @@
 # Makes the vendor's agent schedule the restore for the next pod start.
 # values: agent snapshot member data sha256
-# Vendor's page, "Aided restoration of a snapshot". It is destructive from the next start on: never a dry run.
+# See the vendor's page, "Aided restoration of a snapshot". This is never a dry run: the next pod start destroys the data.
 {% include "host/lib/act.sh" %}
 {% include "host/lib/is_trusted.sh" %}
 refuse_unless_held
@@ -8,7 +8,8 @@ refuse_if_etcd_runs "$member"
 may_run "$agent" || exit 1
 if [ -e "$data/restore.db" ]; then
     sum=$(sha256sum <"$data/restore.db")
-    [ "${sum%% *}" != "$sha256" ] || exit 0
-    mv "$data/restore.db" "$data/restore.db.kr-$RUN-$ATTEMPT" # half-written by an act that died, or not ours: kept
+    if [ "${sum%% *}" = "$sha256" ]; then exit 0; fi
+    # The file is either not ours or half-written by an interrupted attempt. Keep it.
+    mv "$data/restore.db" "$data/restore.db.kr-$RUN-$ATTEMPT"
 fi
-"$agent" etcd restore --file "$snapshot" || exit 1 # the barrier waits until it is on the disk
+"$agent" etcd restore --file "$snapshot" || exit 1 # The barrier waits until the file is on disk.

@@ -1,6 +1,6 @@
-# Writes the files of a backup schedule, each by a rename, and starts its timers.
+# Writes the files of a backup schedule, each with a rename, and starts its timers.
 # values: files...
-#   files   PATH and TEXT by turns; a file without TEXT is removed
+#   files   pairs of PATH and TEXT; a file with an empty TEXT is removed
 {% include "host/lib/act.sh" %}
 {% include "host/lib/remove_units.sh" %}
 timers=
@@ -8,8 +8,10 @@ while [ "$#" -gt 0 ]; do
     if [ -z "$2" ]; then
         remove_units "$1" || exit 1
     else
-        mkdir -p "${1%/*}" && printf '%s' "$2" >"$1.part" && chmod 600 "$1.part" && sync "$1.part" && mv "$1.part" "$1" &&
-            sync "${1%/*}" || exit 1
+        mkdir -p "${1%/*}" || exit 1
+        printf '%s' "$2" >"$1.part" || exit 1
+        chmod 600 "$1.part" || exit 1
+        publish "$1" || exit 1
         case $1 in *.timer) timers="$timers ${1##*/}" ;; esac
     fi
     shift 2

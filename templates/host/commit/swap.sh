@@ -1,40 +1,48 @@
-# Puts the old data that run UNDONE kept back in its place, by two renames; between them, file by file, a log in a folder of
-# its own.
+# Swaps the current data for the old data that run UNDONE kept, with two renames. A separate WAL directory is swapped
+# between the two renames, file by file.
 # values: data member kept aside undone [wal] [kept_wal] [aside_wal]
-#   aside          where the data goes that is there now
-#   RUN/returned   device, inode, birth, size, path of every file that was put back, or `none`
+#   aside          where the current data goes
+#   RUN/returned   device, inode, birth time, size and path of every file that was put back, or `none`
 {% include "host/lib/act.sh" %}
+{% include "host/lib/cancel_scheduled_restore.sh" %}
 {% include "host/lib/intact.sh" %}
-list=$STATE/$RUN/returned
+returned=$STATE/$RUN/returned kept_list=$STATE/$undone/kept
 umask 077
 refuse_unless_held
 lock_member "$member"
-[ ! -e "$list" ] || exit 0
-none=no
-[ "$(cat "$STATE/$undone/kept")" != none ] || none=yes
+if [ -e "$returned" ]; then exit 0; fi
+had_data=yes
+if [ "$(cat "$kept_list")" = none ]; then had_data=no; fi
 
-# If the kept folder is gone, an act that died has put it back already.
-if [ "$none" = yes ] || [ -d "$kept" ]; then
+set_current_data_aside() {
     if [ -e "$member" ] && [ ! -e "$aside" ]; then
-        rename "$member" "$aside" && sync "${aside%/*}" "$data" || exit 1
+        rename "$member" "$aside" || exit 1
+        sync "${aside%/*}" "$data" || exit 1
     fi
-    [ ! -e "$member" ] || refuse "both $member and $aside exist"
-    if [ -n "$wal" ]; then # the log before the data: alone it starts nothing
-        move_wal "$wal" "$aside_wal" is_other_wal "$STATE/$undone/kept.stats" && move_wal "$kept_wal" "$wal" || exit
-        rmdir "$kept_wal" 2>/dev/null
-        [ "$none" = yes ] || is_intact "$STATE/$undone/kept" "$kept" "$wal" || # its disk may no longer be mounted
-            refuse "$kept and the log in $wal are not what was set aside"
+    if [ -e "$member" ]; then refuse "both $member and $aside exist"; fi
+}
+
+swap_wal() {
+    move_wal "$wal" "$aside_wal" is_other_wal "$kept_list.stats" || exit
+    move_wal "$kept_wal" "$wal" || exit
+    rmdir "$kept_wal" 2>/dev/null
+    if [ "$had_data" = yes ] && ! is_intact "$kept_list" "$kept" "$wal"; then # The WAL's disk may be unmounted.
+        refuse "$kept and the log in $wal are not what was set aside"
     fi
+}
+
+# If there was old data but KEPT is gone, an interrupted attempt has already put it back.
+if [ "$had_data" = no ] || [ -d "$kept" ]; then
+    set_current_data_aside
+    # The WAL goes back before the data, because etcd cannot start on a WAL alone.
+    if [ -n "$wal" ]; then swap_wal; fi
 fi
-if [ -e "$data/restore.db" ]; then
-    scheduled=$data/restore.db.kr-$undone
-    [ ! -e "$scheduled" ] || scheduled=$scheduled-$RUN
-    mv "$data/restore.db" "$scheduled" && sync "$data" || exit 1
-fi
-if [ "$none" = yes ]; then
-    echo none >"$list.part"
+if [ -e "$data/restore.db" ]; then cancel_scheduled_restore || exit 1; fi
+if [ "$had_data" = no ]; then
+    echo none >"$returned.part"
 else
-    [ ! -d "$kept" ] || rename "$kept" "$member" || exit 1
-    sync "$data" "${kept%/*}" && stat_files '%d %i %W %s %n' "$member" >"$list.part" || exit 1
+    if [ -d "$kept" ]; then rename "$kept" "$member" || exit 1; fi
+    sync "$data" "${kept%/*}" || exit 1
+    stat_files '%d %i %W %s %n' "$member" >"$returned.part" || exit 1
 fi
-publish "$list"
+publish "$returned"

@@ -1,28 +1,36 @@
-# Before anything was started: moves what run UNDONE restored out of its place again, and puts the old data back.
+# Moves the data that run UNDONE restored back to STAGED, and puts the old data back. Nothing has been started yet.
 # values: member kept undone staged [wal] [kept_wal] [staged_wal]
 {% include "host/lib/act.sh" %}
 {% include "host/lib/intact.sh" %}
 {% include "host/lib/old_data.sh" %}
-finds_old_data "$STATE" || exit 3
+check_old_data "$STATE" || exit 3
 list=$STATE/$undone/kept
-[ -e "$list" ] || [ -e "$kept" ] || [ -e "$kept.empty" ] || exit 0
+if [ ! -e "$list" ] && [ ! -e "$kept" ] && [ ! -e "$kept.empty" ]; then
+    exit 0 # Nothing was set aside.
+fi
 refuse_unless_held "$undone"
 lock_member "$member"
-is_ours() { # FOLDER: by the inode of its database
-    line=$(stat -c '%i %W' "$1/snap/db" 2>/dev/null) && grep -q "^$line .* \./snap/db\$" "$STATE/$undone/staged"
+is_restored_data() { # MEMBER: recognizes the restored database by its inode and birth time.
+    inode_and_birth=$(stat -c '%i %W' "$1/snap/db" 2>/dev/null) || return 1
+    grep -q "^$inode_and_birth .* \./snap/db\$" "$STATE/$undone/staged"
 }
-if [ -e "$member" ] && is_ours "$member"; then
-    mkdir -p "$staged" && rename "$member" "$staged/member" && sync "${member%/*}" "$staged" || exit 1
+if [ -e "$member" ] && is_restored_data "$member"; then
+    mkdir -p "$staged" || exit 1
+    rename "$member" "$staged/member" || exit 1
+    sync "${member%/*}" "$staged" || exit 1
 fi
-if [ -n "$wal" ]; then # the log before the data: alone it starts nothing
-    move_wal "$wal" "$staged_wal" is_restored_wal "$STATE/$undone/staged" && move_wal "$kept_wal" "$wal" || exit
+if [ -n "$wal" ]; then # The WAL goes back before the data, because etcd cannot start on a WAL alone.
+    move_wal "$wal" "$staged_wal" is_restored_wal "$STATE/$undone/staged" || exit
+    move_wal "$kept_wal" "$wal" || exit
     rmdir "$kept_wal" 2>/dev/null
-    # After a reboot its disk may not be mounted: without its log the old member is another one.
-    [ ! -e "$kept" ] || [ ! -e "$list" ] || is_intact "$list" "$kept" "$wal" ||
+    # After a reboot the WAL's disk may be unmounted, and without its WAL the old member would start as a different one.
+    if [ -e "$kept" ] && [ -e "$list" ] && ! is_intact "$list" "$kept" "$wal"; then
         refuse "$kept and the log in $wal are not what was set aside"
+    fi
 fi
 for aside in "$kept" "$kept.empty"; do
     [ -e "$aside" ] || continue
-    [ ! -e "$member" ] || refuse "both $member and $aside exist"
-    rename "$aside" "$member" && sync "${member%/*}" "${aside%/*}" || exit 1
+    if [ -e "$member" ]; then refuse "both $member and $aside exist"; fi
+    rename "$aside" "$member" || exit 1
+    sync "${member%/*}" "${aside%/*}" || exit 1
 done

@@ -1,19 +1,19 @@
-# Exits 0 if nothing uses this member's data or its addresses, and no process of the control plane is alive.
+# Exits 0 if nothing uses this member's data or addresses, and no control plane process is alive.
 # values: [member] [data] sockets units...
 #   member    empty if the host has none
 #   data      the data volume, if nothing else stops the containers that mount it
 #   sockets   a pattern for /proc/net/tcp: ADDRESS:PORT|ADDRESS:PORT, in hex
-# A unit's state proves little: containers may outlive their runtime. So this looks for etcd's own lock on its database, for
-# listening sockets, and for processes.
-{% include "host/lib/quiet.sh" %}
+# A unit's state proves little, because containers may outlive their runtime. So this also checks etcd's lock on its
+# database, listening sockets, and processes.
+{% include "host/lib/control_plane_stopped.sh" %}
 {% include "host/lib/data_containers.sh" %}
 code=0
-# Without the test, flock would create the file.
+# The test for existence comes first, because flock would create the file.
 if [ -n "$member" ] && [ -e "$member/snap/db" ] && ! flock -n "$member/snap/db" true; then
     echo "an etcd still has $member/snap/db open"
     code=1
 fi
-if [ -n "$member" ] && etcds_with "$member/snap/db" | grep -q .; then
+if [ -n "$member" ] && etcds_using "$member/snap/db" | grep -q .; then
     echo "an etcd is alive on $member"
     code=1
 fi
@@ -21,5 +21,5 @@ if [ -n "$data" ] && data_containers "$data" | grep -q .; then
     echo "a container that mounts $data is alive"
     code=1
 fi
-quiet
+check_control_plane_stopped
 {% include "host/lib/inactive_units.sh" %}

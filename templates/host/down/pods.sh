@@ -1,4 +1,4 @@
-# Moves etcd's manifest out of kubelet's sight, so that etcd ends.
+# Moves etcd's manifest away, so that kubelet stops etcd.
 # values: manifests aside files...
-#   aside   where they go: a folder beside kubelet's own
-{% include "host/lib/withdraw.sh" %}
+#   aside   the destination, a directory next to kubelet's manifest directory
+{% include "host/lib/move_manifests_aside.sh" %}

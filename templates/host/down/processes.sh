@@ -1,14 +1,14 @@
-# Waits until no etcd has this member's database open, and ends one that hangs.
+# Waits until no etcd has this member's database open, and kills an etcd that hangs.
 # values: member seconds [ender] [data]
-#   seconds   until a second SIGTERM, at least the pod's whole grace; as long after that SIGKILL
+#   seconds   the delay before the second SIGTERM, and from then until SIGKILL; at least the pod's grace period
 #   ender     the unit that sends the first SIGTERM
 #   data      the data volume, if nothing else stops the containers that mount it
-{% include "host/lib/end_processes.sh" %}
+{% include "host/lib/stop_processes.sh" %}
 {% include "host/lib/data_containers.sh" %}
-own_etcd() { etcds_with "$member/snap/db"; }
+own_etcd() { etcds_using "$member/snap/db"; }
 own_containers() { data_containers "$data"; }
-end_processes own_etcd
+stop_processes own_etcd
 if [ -n "$data" ]; then
-    seconds=1 # etcd has closed its database, so the rest of its container has nothing to lose
-    end_processes own_containers
+    seconds=1 # etcd has closed its database, so the rest of its container has no data to lose.
+    stop_processes own_containers
 fi

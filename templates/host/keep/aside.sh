@@ -1,33 +1,38 @@
-# Sets the old data aside, by a rename. A log in a folder of its own follows, file by file.
+# Sets the old data aside with a rename. A separate WAL follows, file by file.
 # values: member kept [wal] [kept_wal] [staged] [staged_wal]
-#   staged           on the disk of the data, and staged_wal on that of the log: if one is gone, its disk is not mounted
-#   RUN/kept         device, inode, birth, size, path of every old file: a restored member must not run on these
-#   RUN/kept.inode   of the old member folder, until RUN/kept exists
-#   RUN/kept.stats   inode, size, time of the last change, path of every old file: unchanged if it is to be put back
-# The data is renamed before the log, because without data nothing starts.
+#   staged           is on the data's disk, and STAGED_WAL on the WAL's disk; if one is missing, its disk is unmounted
+#   RUN/kept         device, inode, birth time, size and path of every old file; a restored member must not use these
+#   RUN/kept.inode   the inode of the old member directory, until RUN/kept exists
+#   RUN/kept.stats   inode, size, modification time and path of every old file; an undo requires them to be unchanged
+# The data is renamed before the WAL, because etcd cannot start on a WAL alone.
 {% include "host/lib/act.sh" %}
 {% include "host/lib/member_files.sh" %}
-{% include "host/lib/keep_inode.sh" %}
+{% include "host/lib/set_member_aside.sh" %}
 list=$STATE/$RUN/kept
 umask 077
 refuse_unless_held
 lock_member "$member"
-[ ! -e "$list" ] || exit 0
-for folder in "$staged" "$staged_wal"; do
-    [ -z "$folder" ] || [ -d "$folder" ] || refuse "$folder is gone: is its disk mounted?"
+if [ -e "$list" ]; then exit 0; fi
+for directory in "$staged" "$staged_wal"; do
+    if [ -n "$directory" ] && [ ! -d "$directory" ]; then refuse "$directory is gone: is its disk mounted?"; fi
 done
-if [ ! -e "$kept" ] && { [ ! -d "$member" ] || [ -z "$(find "$member" -type f -print -quit)" ]; }; then
-    [ -z "$wal" ] || [ -z "$(wal_files "$wal")" ] || refuse "there is a log in $wal, but no data in $member"
-    [ ! -d "$member" ] || rename "$member" "$kept.empty" || exit 1
-    echo none >"$list.part" && publish "$list"
-    exit
-fi
+has_data() { [ -d "$member" ] && [ -n "$(find "$member" -type f -print -quit)" ]; }
 if [ ! -e "$kept" ]; then
-    [ -z "$(find "$member" -type l -print -quit)" ] || refuse "there are symbolic links in $member"
-    keep_inode && rename "$member" "$kept" && sync "${kept%/*}" "${member%/*}" || exit 1
+    if ! has_data; then
+        if [ -n "$wal" ] && [ -n "$(wal_files "$wal")" ]; then
+            refuse "there is a log in $wal, but no data in $member"
+        fi
+        if [ -d "$member" ]; then rename "$member" "$kept.empty" || exit 1; fi
+        echo none >"$list.part" && publish "$list"
+        exit
+    fi
+    set_member_aside
 fi
 refuse_other_inode
-[ -z "$wal" ] || move_wal "$wal" "$kept_wal" || exit
-[ -d "$kept_wal" ] || kept_wal= # lost with what has damaged this member
-list_old "$kept" "$kept_wal" >"$list.stats" && sync "$list.stats" &&
-    stat_files '%d %i %W %s %n' "$kept" ${kept_wal:+"$kept_wal"} >"$list.part" && publish "$list" && rm -f "$list.inode"
+if [ -n "$wal" ]; then move_wal "$wal" "$kept_wal" || exit; fi
+[ -d "$kept_wal" ] || kept_wal= # Whatever damaged this member may have destroyed its WAL.
+list_old "$kept" "$kept_wal" >"$list.stats" || exit
+sync "$list.stats" || exit
+stat_files '%d %i %W %s %n' "$kept" ${kept_wal:+"$kept_wal"} >"$list.part" || exit
+publish "$list" || exit
+rm -f "$list.inode"

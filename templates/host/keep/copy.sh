@@ -1,38 +1,40 @@
-# Sets the old data aside by one rename, and leaves a copy in its place: nothing says whether the vendor's restore needs to
-# find old data.
+# Sets the old data aside with one rename, and leaves a copy in its place, because the vendor does not document whether its
+# restore needs to find old data.
 # values: member kept
-#   RUN/kept        device, inode, birth, size, path of every file of the copy: a restored member must not run on these
-#   RUN/kept.inode  of the old member folder, until RUN/kept exists
-#   RUN/kept.sums   sha256 of every old file
-#   KEPT.part       the copy until it is complete; afterwards, on a host without birth times, links to its files
-# The kept files are the originals, so they need no proof and no flush; the copy needs none because it is thrown away.
+#   RUN/kept        device, inode, birth time, size and path of every file of the copy; a restored member must not use these
+#   RUN/kept.inode  the inode of the old member directory, until RUN/kept exists
+#   RUN/kept.sums   the sha256 of every old file
+#   KEPT.part       the copy until it is complete; afterwards, on a host without birth times, hard links to its files
+# Nothing needs to be verified or flushed: the kept files are the originals, and the copy will be discarded.
 {% include "host/lib/act.sh" %}
 {% include "host/lib/files.sh" %}
-{% include "host/lib/keep_inode.sh" %}
+{% include "host/lib/set_member_aside.sh" %}
 {% include "host/lib/sha256_of_files.sh" %}
 list=$STATE/$RUN/kept
 umask 077
 refuse_unless_held
 lock_member "$member"
-[ ! -e "$list" ] || exit 0
+if [ -e "$list" ]; then exit 0; fi
 if [ ! -e "$kept" ]; then
-    any=
-    [ ! -d "$member" ] || any=$(find "$member" -type f -print -quit) || exit 1
-    if [ -z "$any" ]; then
+    first_file=
+    if [ -d "$member" ]; then first_file=$(find "$member" -type f -print -quit) || exit 1; fi
+    if [ -z "$first_file" ]; then
         echo none >"$list.part" && publish "$list"
         exit
     fi
-    [ -z "$(find "$member" -type l -print -quit)" ] || refuse "there are symbolic links in $member"
-    keep_inode && rename "$member" "$kept" && sync "${kept%/*}" "${member%/*}" || exit 1
+    set_member_aside
 fi
 refuse_other_inode
-sha256_of_files "$kept" >"$list.sums" & # during the copy: both read the same pages
-if [ ! -e "$member" ]; then # else an act of this run died after the copy
+copy_into_place() {
+    cp -a --reflink=auto "$kept" "$kept.part" && [ ! -e "$member" ] && mv "$kept.part" "$member"
+}
+sha256_of_files "$kept" >"$list.sums" & # Hash during the copy, because both read the same pages.
+if [ ! -e "$member" ]; then # Otherwise an interrupted attempt has already made the copy.
     rm -rf "$kept.part"
-    if ! { cp -a --reflink=auto "$kept" "$kept.part" && [ ! -e "$member" ] && mv "$kept.part" "$member"; }; then
+    if ! copy_into_place; then
         wait
         rm -rf "$kept.part"
-        [ ! -e "$member" ] || refuse "$member has appeared meanwhile; the old data is in $kept"
+        if [ -e "$member" ]; then refuse "$member has appeared meanwhile; the old data is in $kept"; fi
         rename "$kept" "$member"
         echo "the old data cannot be copied; it is back in its place"
         exit 1
@@ -40,11 +42,15 @@ if [ ! -e "$member" ]; then # else an act of this run died after the copy
 fi
 wait
 [ -s "$list.sums" ] || { echo "the old data cannot be read"; exit 1; }
-# Without birth times (coreutils before 8.31, busybox), a restored file that gets the inode number of a deleted one looks
-# like the old one. A link keeps the number in use; start/disarm.sh frees the space.
+# Without birth times (coreutils before 8.31, BusyBox), a restored file that reuses the inode number of a deleted file
+# looks like the old file. Hard links keep the numbers in use; start/disarm.sh frees the space.
 case $(stat -c %W "$member") in
 [1-9]*) ;;
-*) rm -rf "$kept.part" && cp -al "$member" "$kept.part" && sync "${kept%/*}" || exit 1 ;;
+*)
+    rm -rf "$kept.part" || exit 1
+    cp -al "$member" "$kept.part" || exit 1
+    sync "${kept%/*}" || exit 1
+    ;;
 esac
-stat_files '%d %i %W %s %n' "$member" >"$list.part" || exit 1 # an incomplete list proves nothing
+stat_files '%d %i %W %s %n' "$member" >"$list.part" || exit 1 # An incomplete list proves nothing.
 sync "$list.sums" && publish "$list" && rm -f "$list.inode"

@@ -1,18 +1,24 @@
-# What acts share: the guards before they touch etcd's data, and the marks that they leave in the run's folder.
+# Shared by actions: the guards that run before etcd's data is touched, and atomic writes to the run's directory.
 refuse() {
     echo "refused: $*"
     exit 3
 }
 {% include "host/lib/rename.sh" %}
-refuse_unless_held() { # [UNDONE]: by this run, or by the run that it undoes
-    case $(cat "$STATE/hold" 2>/dev/null) in "$RUN" | "${1:-$RUN}") ;; *) refuse "this host is not held" ;; esac
+refuse_unless_held() { # [UNDONE]: the hold must belong to this run, or to the run that it undoes.
+    case $(cat "$STATE/hold" 2>/dev/null) in
+    "$RUN" | "${1:-$RUN}") ;;
+    *) refuse "this host is not held" ;;
+    esac
 }
-refuse_if_etcd_runs() { # MEMBER: etcd locks its database; without the test, flock would create the file
-    [ ! -e "$1/snap/db" ] || flock -n "$1/snap/db" true || refuse "an etcd runs on $1"
+refuse_if_etcd_runs() { # MEMBER. A running etcd locks its database.
+    [ -e "$1/snap/db" ] || return 0 # flock would create the file.
+    flock -n "$1/snap/db" true || refuse "an etcd runs on $1"
 }
-lock_member() { # MEMBER: refuses if an etcd runs on it; one that comes up now waits until this act has ended
-    [ ! -e "$1/snap/db" ] || { exec 8<"$1/snap/db" && flock -n 8; } || refuse "an etcd runs on $1"
+lock_member() { # MEMBER: refuses if an etcd runs on it. An etcd that starts later blocks until this action exits.
+    [ -e "$1/snap/db" ] || return 0
+    exec 8<"$1/snap/db" || refuse "an etcd runs on $1"
+    flock -n 8 || refuse "an etcd runs on $1"
 }
-publish() { # FILE: FILE.part is written; FILE appears whole, by a rename
+publish() { # FILE: renames FILE.part to FILE durably, so that FILE is either complete or absent.
     sync "$1.part" && mv "$1.part" "$1" && sync "${1%/*}"
 }

@@ -1,48 +1,53 @@
-# Asks the API server on this host as the user of a kubeconfig. Needs the variables port, address,
-# kubeconfig and folder: a private one for the client's key, which `access` creates and the caller removes.
+# Queries the API server on this host as the user of a kubeconfig. Needs the variables port, address, kubeconfig and
+# folder. The last is a private directory for the client's key, which prepare_login creates and the caller removes.
 {% include "host/lib/kubeconfig.sh" %}
-piece() { # NAME: writes that file of the kubeconfig to the private folder
+extract_file() { # NAME: writes that file from the kubeconfig to the private directory. Fails if it is empty.
     kubeconfig_file "$1" >"$folder/$1"
     [ -s "$folder/$1" ]
 }
-login() { # how curl logs in, in its own configuration, because arguments can be read by everybody on this host
-    if piece client-certificate && piece client-key; then
+curl_credentials() { # Prints lines for curl's configuration file, because every user on this host can read arguments.
+    if extract_file client-certificate && extract_file client-key; then
         printf 'cert = "%s"\nkey = "%s"\n' "$folder/client-certificate" "$folder/client-key"
     else
         printf 'header = "Authorization: Bearer %s"\n' "$(kubeconfig_token)"
     fi
 }
-access() { # what is missing to ask more; nothing if all is there
+prepare_login() { # Writes the files that api_request needs. Prints the reason if it cannot, and nothing on success.
     unusable=$(why_unusable)
-    [ -z "$unusable" ] || { echo "$unusable" && return; }
-    mkdir -m 0700 -- "$folder" || { echo "cannot write to ${folder%/*}" && return; }
-    setting server >"$folder/server"
-    # Without its own authority, kubectl too trusts those of the host.
-    ! piece certificate-authority || printf 'cacert = "%s"\n' "$folder/certificate-authority" >"$folder/curl"
-    login >>"$folder/curl"
+    [ -z "$unusable" ] || { echo "$unusable"; return; }
+    mkdir -m 0700 -- "$folder" || { echo "cannot write to ${folder%/*}"; return; }
+    kubeconfig_value server >"$folder/server"
+    if extract_file certificate-authority; then # Otherwise trust the host's CAs, as kubectl does.
+        printf 'cacert = "%s"\n' "$folder/certificate-authority" >"$folder/curl"
+    fi
+    curl_credentials >>"$folder/curl"
 }
-ask() { # PATH [OPTION...]: its answer
+api_request() { # PATH [CURL_OPTION...]: prints the response.
     path=$1
     shift
-    # The server's certificate is valid for the name in the kubeconfig; the connection goes to this host.
+    # The server's certificate is valid for the name in the kubeconfig, but the connection goes to this host.
     read -r server <"$folder/server"
     server=${server#*://}
     case $server in \[*) server=${server%%]*}] ;; *) server=${server%%[:/]*} ;; esac
-    case $address in *:*) there=[$address] ;; *) there=$address ;; esac # IPv6
+    case $address in *:*) target=[$address] ;; *) target=$address ;; esac # IPv6
     set -- --silent --globoff --noproxy '*' --user-agent orchestrator --max-time 10 --config "$folder/curl" "$@" \
         "https://$server:$port$path"
-    curl -q --connect-to "::$there:$port" "$@"
+    curl -q --connect-to "::$target:$port" "$@"
     code=$?
-    [ "$code" = 2 ] || return "$code" # 2: it has not asked, see fetch.sh
+    [ "$code" = 2 ] || return "$code" # 2 means that this curl lacks --connect-to; see fetch.sh.
     curl -q --resolve "$server:$port:$address" "$@"
 }
-# ask_for COLLECTION NAME: a list with that one object. The controller-manager's user may list everything, but get little.
-ask_for() { ask "$1?fieldSelector=metadata.name%3D$2"; }
-is_tls_error() { case $1 in 35 | 5[89] | 60 | 77) ;; *) false ;; esac; } # EXIT of `ask`: the certificates do not fit
-log_in() { # PRIVATE: whether `ask` can be used. The client's key is below that folder until this script ends.
+# list_by_name COLLECTION NAME: prints a list with that one object. The controller-manager's user may list everything, but
+# may get only a few objects.
+list_by_name() { api_request "$1?fieldSelector=metadata.name%3D$2"; }
+is_tls_error() { # CURL_EXIT_CODE
+    case $1 in 35 | 58 | 59 | 60 | 77) return 0 ;; esac
+    return 1
+}
+log_in() { # PRIVATE: succeeds if api_request can be used. The client's key stays below PRIVATE until the script exits.
     umask 077
     folder=$1/api.$$
     trap 'rm -rf -- "$folder"' EXIT
     trap 'exit 1' HUP INT TERM
-    [ -z "$(access)" ]
+    [ -z "$(prepare_login)" ]
 }

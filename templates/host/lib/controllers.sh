@@ -1,19 +1,19 @@
 {% include "host/lib/processes.sh" %}
-{% include "host/lib/last_words.sh" %}
-pod_runs() { by_name | grep -q " $1\$" || [ -n "$(containers "$1")" ]; }
+{% include "host/lib/fatal_log_line.sh" %}
+pod_runs() { control_plane_by_name | grep -q " $1\$" || [ -n "$(container_pids "$1")" ]; }
 unit_runs() { [ "$(systemctl show --property=ActiveState -- "$1")" = ActiveState=active ]; }
 
-# await_controllers SECONDS TEST NAME...: whether TEST says of each name that it runs, within that time.
+# await_controllers SECONDS TEST NAME...: succeeds if the function TEST succeeds for every NAME within SECONDS.
 await_controllers() (
-    give_up=$(($(date +%s) + $1))
-    runs=$2
+    deadline=$(($(date +%s) + $1))
+    is_running=$2
     shift 2
     code=0
     for name; do
-        until "$runs" "$name"; do
-            if [ "$(date +%s)" -ge "$give_up" ]; then
-                why=$(last_words "$name" "$starts")
-                echo "$name does not run${why:+: $why}"
+        until "$is_running" "$name"; do
+            if [ "$(date +%s)" -ge "$deadline" ]; then
+                error=$(fatal_log_line "$name" "$starts")
+                echo "$name does not run${error:+: $error}"
                 code=1
                 break
             fi

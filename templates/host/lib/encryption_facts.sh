@@ -1,18 +1,19 @@
 {% include "host/lib/encryption_keys.sh" %}
-# encryption_facts FILE: what an encryption configuration says, without its keys; nothing if it cannot be read.
+# encryption_facts FILE: reports an encryption configuration without its secrets, or nothing if it cannot be read.
 encryption_facts() {
     [ -r "$1" ] || return 0
     encryption_keys "$1" | fact encryption_keys
     encryption_rules "$1" | fact encryption_rules
 }
-# encryption_rules FILE: a line for each list, resource, provider, key name and key, in the file's order. A key is
-# replaced by a part of its sha256, which shows whether two hosts have the same one.
+# encryption_rules FILE: prints a line for each list, resource, provider, key name and key, in file order. A key is
+# replaced by the start of its sha256, which shows whether two hosts have the same key.
 encryption_rules() {
     section=
+    # Flatten YAML or JSON to one `word: value` per line, without comments, brackets or quotes.
     { sed 's/#.*//; s/[][{}]/,/g' "$1" && echo; } | tr -d "\"'\r\\\\" | tr ',\t' '\n ' | sed 's/^[ -]*//; s/:/: /' |
         while read -r word value _; do
             case $word in
-            resources: | providers:) section=$word && echo "${word%:}" ;;
+            resources: | providers:) section=$word; echo "${word%:}" ;;
             aescbc: | aesgcm: | secretbox: | kms: | identity:) echo "provider ${word%:}" ;;
             name:) echo "name $value" ;;
             secret:) echo "secret $(echo "$value" | sha256sum | cut -c 1-12)" ;;

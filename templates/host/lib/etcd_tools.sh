@@ -1,26 +1,33 @@
 {% include "host/lib/has_open.sh" %}
 {% include "host/lib/is_trusted.sh" %}
-etcdctls() { # MEMBER: every etcdctl that runs here, on the host or in the container of the etcd that has MEMBER open
+find_etcdctls() { # MEMBER: prints every working etcdctl, on the host or in the container of the etcd that has MEMBER open.
     pid=$(etcd_pid "$1") && exe=$(readlink "/proc/$pid/exe")
     for path in $(command -v etcdctl) /usr/local/bin/etcdctl "/proc/${pid:-self}/root${exe%/*}/etcdctl"; do
-        ! tool_version "$path" >/dev/null || echo "$path"
+        if tool_version "$path" >/dev/null; then echo "$path"; fi
     done
 }
 
-tool_version() { # PROGRAM: if it runs here. Its first line is `etcdutl version: 3.5.1` or `etcd Version: 3.5.1`.
-    case ${1##*/} in etcdctl* | etcdutl*) ask=version ;; *) ask=--version ;; esac
-    [ -x "$1" ] && is_trusted "$1" && first=$(ETCDCTL_API=3 timeout 10 "$1" "$ask" 2>/dev/null | head -n 1) || return 1
-    case $first in *' '[vV]'ersion: '*) echo "${first##* }" ;; *) return 1 ;; esac
+# tool_version BINARY: prints the version, or fails if the binary is untrusted or does not run here. The first line of
+# its output looks like `etcdutl version: 3.5.1` or `etcd Version: 3.5.1`.
+tool_version() {
+    case ${1##*/} in etcdctl* | etcdutl*) version_argument=version ;; *) version_argument=--version ;; esac
+    [ -x "$1" ] || return 1
+    is_trusted "$1" || return 1
+    first_line=$(ETCDCTL_API=3 timeout 10 "$1" "$version_argument" 2>/dev/null | head -n 1)
+    case $first_line in
+    *' '[vV]'ersion: '*) echo "${first_line##* }" ;;
+    *) return 1 ;;
+    esac
 }
 
-etcd_pid() { # MEMBER: the process that locks its database. A container's paths are its own, the file is not.
+etcd_pid() { # MEMBER: prints the process that locks the database. Matches by inode, because a container has other paths.
     inode=$(stat -c %i "$1/snap/db" 2>/dev/null) || return 1
-    # Between two reads of this file the kernel skips a line for each lock that has ended. `read` would take it byte by
-    # byte; grep takes a page at once, and sees the next time what it has missed between pages.
+    # Between two reads of /proc/locks, the kernel skips a line for each lock that was released. `read` would read byte by
+    # byte. grep reads whole pages, and the repeated passes catch lines that were skipped between pages.
     grep -h " FLOCK .*:$inode " /proc/locks /proc/locks /proc/locks | (
         while read -r _ kind _ _ pid _; do
-            [ "$kind" = FLOCK ] && [ -e "/proc/$pid/exe" ] || continue
-            has_open "$pid" "$1/snap/db" || continue # another file on another disk may have the same inode
+            if [ "$kind" != FLOCK ] || [ ! -e "/proc/$pid/exe" ]; then continue; fi
+            has_open "$pid" "$1/snap/db" || continue # A file on another disk may have the same inode.
             echo "$pid"
             exit
         done

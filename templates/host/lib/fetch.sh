@@ -1,7 +1,7 @@
-fetch_s=8 # how long an answer may take
-# fetch METHOD URL ADDRESS CA CERT KEY [BODY]: asks the server at ADDRESS, whose certificate must fit URL's name, and
-# prints status line, headers and body. A key never leaves its host, so the host asks: with curl, else with openssl.
-# Exits 28, as curl does, if no answer comes in time.
+fetch_s=8 # the timeout of a request
+# fetch METHOD URL ADDRESS CA CERT KEY [BODY]: sends a request to the server at ADDRESS, whose certificate must match the
+# name in URL, and prints the status line, headers and body. The host makes the request, with curl or else with openssl,
+# because a key never leaves its host. Exits 28 on a timeout, as curl does.
 fetch() (
     method=$1 url=$2 address=$3 ca=$4 cert=$5 key=$6 body=${7-}
     rest=${url#*://}
@@ -15,13 +15,13 @@ fetch() (
         https:*) set -- --connect-to "$host:$port:$address:$port" --no-alpn --cacert "$ca" --cert "$cert" --key "$key" "$url" ;;
         *) set -- --header "Host: $host:$port" "http://$address:$port$path" ;;
         esac
-        [ -z "$body" ] || set -- --data "$body" "$@"
+        if [ -n "$body" ]; then set -- --data "$body" "$@"; fi
         curl -q --noproxy '*' --silent --show-error --globoff --include --http1.0 --max-time "$fetch_s" --request "$method" "$@"
         code=$?
-        [ "$code" = 2 ] || exit "$code" # 2: it has not asked. --connect-to came with curl 7.49; Red Hat 7 has 7.29.
+        [ "$code" = 2 ] || exit "$code" # 2 is an unknown option: --connect-to needs curl 7.49, and Red Hat 7 has 7.29.
     fi
     case $host in
-    \[*) host=${host#?} && set -- -verify_ip "${host%?}" ;;
+    \[*) host=${host#?}; set -- -verify_ip "${host%?}" ;; # an IPv6 address in brackets
     *[!0-9.]*) set -- -servername "$host" -verify_hostname "$host" ;;
     *) set -- -verify_ip "$host" ;; # only digits and dots: an address
     esac
@@ -29,17 +29,17 @@ fetch() (
         "$method" "$path" "$host" "$(printf %s "$body" | wc -c)" "$body" | {
         timeout "$fetch_s" sh -c 'echo $$ && exec openssl s_client -quiet "$@"' s_client -connect "$address:$port" "$@" \
             -verify_return_error -CAfile "$ca" -cert "$cert" -key "$key"
-        case $? in 124 | 143) echo late ;; esac # GNU's timeout, busybox's
-    } 2>/dev/null | answer
+        case $? in 124 | 143) echo timed-out ;; esac # the exit codes of GNU's and BusyBox's timeout
+    } 2>/dev/null | print_response
 )
 
-# Prints an HTTP answer and hangs up. The server may take 5 s to do that: etcd's peer port starts its read timeout again
-# when the connection is to be closed (rafthttp.ConnReadTimeout, etcd 3.5).
-answer() {
+# Reads openssl's pid and then an HTTP response, prints the response, and kills openssl. The server may take 5 s to
+# disconnect: etcd's peer port restarts its read timeout before it closes a connection (rafthttp.ConnReadTimeout, etcd 3.5).
+print_response() {
     read -r pid
     length=
     while IFS= read -r line; do
-        [ "$line" != late ] || return 28
+        if [ "$line" = timed-out ]; then return 28; fi
         printf '%s\n' "$line"
         case $line in
         [Cc]ontent-[Ll]ength:*) length=${line#*:} length=${length%?} ;;

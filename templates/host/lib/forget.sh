@@ -1,52 +1,58 @@
-# Finds out which processes still run, and deletes what an interrupted transfer from host to host has left.
-start_time() { # PID: its start time in clock ticks since the boot; fails if no process has that pid, or a zombie
-    { read -r stat <"/proc/$1/stat"; } 2>/dev/null && set -- ${stat##*) } && [ "$1" != Z ] && echo "${20}"
+# Identifies running processes, and cleans up after an interrupted transfer between hosts.
+start_time() { # PID: prints its start time in clock ticks since boot. Fails if the process is gone or a zombie.
+    { read -r stat <"/proc/$1/stat"; } 2>/dev/null || return 1
+    set -- ${stat##*) }
+    [ "$1" != Z ] && echo "${20}"
 }
 
-alive() { # boot id, pid, start time: does that process still run?
+process_is_alive() { # BOOT_ID PID START_TIME
     [ "$1" = "$(cat /proc/sys/kernel/random/boot_id)" ] && [ -n "$3" ] && [ "$(start_time "$2")" = "$3" ]
 }
 
-stop_receiver() { # FILE: kills the receiver that it names, which could still append to the part without its laptop
+stop_receiver() { # FILE: kills the process that FILE identifies, which could otherwise keep appending to a part file.
     [ -e "$1" ] || return 0
     read -r boot pid since <"$1"
     for _ in 1 2 3 4 5; do
-        alive "$boot" "$pid" "$since" || break
+        process_is_alive "$boot" "$pid" "$since" || break
         kill -9 "$pid"
         sleep 0.1
     done
     rm -f "$1"
 }
 
-# forget STATE RUN: deletes what a transfer from host to host has left here if its laptop is gone; see relay.sh. What writes
-# ends first: it may have filled the disk on which authorized_keys is.
-forget() {
-    for known in "$1/$2"/relay.*/reader "$1/$2"/relay.*/hop; do stop_receiver "$known"; done
+# clean_up_relay STATE RUN: deletes what a transfer left here when its laptop disappeared; see relay.sh. The writers are
+# stopped first, because they may have filled the disk that holds authorized_keys.
+clean_up_relay() {
+    for identity in "$1/$2"/relay.*/reader "$1/$2"/relay.*/hop; do stop_receiver "$identity"; done
     rm -rf "$1/$2"/relay.*-* "/run/orchestrator-$2".*-*
     if [ -e "$1/$2/relay.keys" ]; then
-        while read -r login keys; do shut_out "$2" "$login" "$keys" || return 1; done <"$1/$2/relay.keys"
+        while read -r login keys; do revoke_key "$2" "$login" "$keys" || return 1; done <"$1/$2/relay.keys"
         rm -f "$1/$2/relay.keys"
     fi
 }
 
-# as_login LOGIN SCRIPT: what is in a user's folder is written by that user. There he could put a link for root to follow.
-as_login() {
+# run_as_user LOGIN SCRIPT. Root never writes in a user's directory, because the user could plant a symbolic link there.
+run_as_user() {
     if [ "$1" = "$(id -un)" ]; then sh -c "$2"; else su -s /bin/sh -c "$2" "$1"; fi
 }
 
-shut_out() ( # RUN[.TRY] LOGIN AUTHORIZED_KEYS: removes the lines of that run or try; all other bytes stay
+revoke_key() ( # RUN[.TRY] LOGIN AUTHORIZED_KEYS: removes the lines of that run or try, and changes no other byte.
     export run="$1" keys="$3" ours=" orchestrator-$1\\(\\.[a-z0-9.-]*\\)*\$"
-    as_login "$2" "$take_out"
+    run_as_user "$2" "$remove_key_script"
 )
-take_out='
+# For the suffixes of the mark, see add_key_script in relay.sh.
+remove_key_script='
 give_up() { rm -f "$new"; echo "cannot rewrite $real: it is unchanged" >&2; exit 1; }
 [ -e "$keys" ] || exit 0
-real=$(readlink -f "$keys") && new=$real.kr-$run || give_up
-rm -f "$new" "$new".* # copies that a power cut has left before their rename
-mark=$(grep -o "$ours" "$keys" | head -n 1) && [ -n "$mark" ] || exit 0
+real=$(readlink -f "$keys") || give_up
+new=$real.kr-$run
+rm -f "$new" "$new".* # A power failure may have left copies that were not yet renamed.
+mark=$(grep -o "$ours" "$keys" | head -n 1)
+[ -n "$mark" ] || exit 0
 cp -a "$real" "$new" || give_up
-grep -v "$ours" "$real" >"$new" || [ $? = 1 ] || give_up # 1: there are no other lines
-[ "$(grep -v "$ours" "$real" | sha256sum)" = "$(sha256sum <"$new")" ] || give_up # a full disk must not cost a line
+grep -v "$ours" "$real" >"$new"
+[ $? -le 1 ] || give_up # 1 means that there are no other lines.
+[ "$(grep -v "$ours" "$real" | sha256sum)" = "$(sha256sum <"$new")" ] || give_up # A full disk must not lose a line.
 case $mark in
 *.file*)
     if [ ! -s "$new" ]; then
@@ -55,9 +61,12 @@ case $mark in
         exit 0
     fi
     ;;
-*.open*) # its last line had no end
-    lines=$(cat "$new") && printf %s "$lines" >"$new" && [ "$(cat "$new")" = "$lines" ] || give_up
+*.open*) # Remove the final newline that we added.
+    lines=$(cat "$new") || give_up
+    printf %s "$lines" >"$new" || give_up
+    [ "$(cat "$new")" = "$lines" ] || give_up
     ;;
 esac
-sync "$new" && mv "$new" "$real" || give_up
+sync "$new" || give_up
+mv "$new" "$real" || give_up
 '

@@ -1,6 +1,6 @@
-has_open() { # PID FILE: whether that process has that file open; by device and inode, for a container has other paths
+has_open() { # PID FILE: succeeds if the process has FILE open. Compares device and inode: a container has other paths.
     for file in "/proc/$1/fd"/*; do
-        [ ! "$file" -ef "$2" ] || return 0
+        if [ "$file" -ef "$2" ]; then return 0; fi
     done
     return 1
 }

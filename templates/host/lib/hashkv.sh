@@ -1,31 +1,34 @@
-{% include "host/lib/ask_peer.sh" %}
-# hashkv REVISION: the member's answer on its peer port with its hash at that revision; 0 is its newest
+{% include "host/lib/query_peer.sh" %}
+# hashkv REVISION: prints the member's response with its hash at that revision. 0 means the newest.
 hashkv() {
-    said=$(fetch_s=25 && ask_peer /members/hashkv "{\"revision\":$1}") # the member reads all its data, up to 8 GiB
-    [ "$?" != 28 ] || return 0 # it is silent, and has not refused
-    if [ -n "$said" ] || [ "$1" = 0 ]; then printf '%s' "$said"; else refusal "$1"; fi
+    reply=$(fetch_s=25 && query_peer /members/hashkv "{\"revision\":$1}") # The member reads all its data, up to 8 GiB.
+    if [ "$?" = 28 ]; then return 0; fi # A timeout is not a refusal.
+    if [ -n "$reply" ] || [ "$1" = 0 ]; then printf '%s' "$reply"; else explain_refusal "$1"; fi
 }
-# hashkv_when_reached REVISION: the same, but waits a few seconds for a member that is behind. A refusal costs nothing.
+# hashkv_when_reached REVISION: like hashkv, but waits a few seconds for a lagging member. A refused request costs nothing.
 hashkv_when_reached() {
     for _ in 1 2 3 4 5; do
-        answer=$(hashkv "$1")
-        case $answer in *'future revision'*) sleep 1 ;; *) break ;; esac
+        hash_reply=$(hashkv "$1")
+        case $hash_reply in *'future revision'*) sleep 1 ;; *) break ;; esac
     done
-    printf '%s' "$answer"
+    printf '%s' "$hash_reply"
 }
-# refusal REVISION: etcd 3.4 only hangs up if it has no hash at a revision. This says what later versions say then.
-refusal() {
+# explain_refusal REVISION: prints the error that later etcd versions send. etcd 3.4 just disconnects if it has no hash.
+explain_refusal() {
     newest=$(hashkv 0)
     newest=${newest#*'"revision":'}
     newest=${newest%%[!0-9]*}
-    [ -n "$newest" ] || return 0 # it does not answer at all
-    said=$(ask_peer /members/hashkv "{\"revision\":$1}") # it may have come up only now
-    [ -z "$said" ] || { printf '%s' "$said" && return; }
-    if [ "$newest" -lt "$1" ]; then why="is a future revision"; else why="has been compacted"; fi
-    printf 'HTTP/1.0 400 Bad Request\r\n\r\nmvcc: required revision %s' "$why"
+    [ -n "$newest" ] || return 0 # The member does not respond at all.
+    reply=$(query_peer /members/hashkv "{\"revision\":$1}") # The member may have only just started.
+    if [ -n "$reply" ]; then
+        printf '%s' "$reply"
+        return
+    fi
+    if [ "$newest" -lt "$1" ]; then reason="is a future revision"; else reason="has been compacted"; fi
+    printf 'HTTP/1.0 400 Bad Request\r\n\r\nmvcc: required revision %s' "$reason"
 }
-# hashkv_round ANSWER: facts with the hash at the last round number up to the newest revision, which every answer has.
-# Members that are written to are never asked at the same newest revision; the round number is the same for all.
+# hashkv_round RESPONSE: reports the hash at the newest revision in RESPONSE, rounded down to a multiple of 100. While
+# clients write, members are never queried at the same newest revision, but they share the rounded one.
 hashkv_round() {
     newest=${1#*'"revision":'}
     newest=${newest%%[!0-9]*}

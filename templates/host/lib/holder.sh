@@ -1,4 +1,4 @@
-holder() { # CLAIM: whose it is, in words
+describe_holder() { # CLAIM: prints the run and the laptop that own the claim.
     text=$(sed -n 's/.*"run":"\([^"]*\)".*"laptop":"\([^"]*\)".*/run \1 of \2/p' "$1" 2>/dev/null)
     echo "held by: ${text:-nobody}"
 }

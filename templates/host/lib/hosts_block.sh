@@ -1,40 +1,51 @@
-# Writes the lines between the two markers of RUN into the file HOSTS, and changes no other byte of it. Without LINES it
-# removes them.
-#   RUN/hosts.before   the file before that run touched it
-#   RUN/hosts.whole    what it becomes, while it is written in place; a half-written file is written again from here
-real=$(readlink -f "$hosts") && hosts=$real # a rename onto a link would replace it
+# Writes LINES between this run's two markers in the file HOSTS, and changes no other byte. If LINES is empty, removes the
+# block.
+#   RUN/hosts.before   the file before the run changed it
+#   RUN/hosts.whole    the new content during an in-place write, from which a half-written file is repaired
+if real=$(readlink -f "$hosts"); then hosts=$real; fi # A rename onto a link would replace the link.
 begin="# orchestrator $run begin"
 end="# orchestrator $run end"
-before=$STATE/$run/hosts.before new=$STATE/$run/hosts.new whole=$STATE/$run/hosts.whole
-in_place() { cat "$whole" >"$hosts" && sync "$hosts" && rm -f "$whole"; }
-[ ! -e "$whole" ] || in_place || exit 1
-[ -e "$before" ] || { cp -p "$hosts" "$before.part" && sync "$before.part" && mv "$before.part" "$before"; } || exit 1
-
-# Lines wait in BLOCK until its end is seen: if somebody has deleted that mark, every line below would go.
-ours=no block=
-{
-    while IFS= read -r line || [ -n "$line" ]; do
-        case $ours,$line in
-        *",$begin") printf %s "$block" && ours=yes block= ;;
-        *",$end") ours=no block= ;;
-        yes,*) block="$block$line
-" ;;
-        *) printf '%s\n' "$line" ;;
-        esac || exit 1 # a full disk must not cost a line
-    done <"$hosts"
-    printf %s "$block" || exit 1
-} >"$new"
-[ -z "$lines" ] || printf '%s\n%s\n%s\n' "$begin" "$lines" "$end" >>"$new" || exit 1
-# A file without a last newline has none again once our block is gone.
-if [ -z "$lines" ] && [ "$(sha256sum <"$before")" != "$(sha256sum <"$new")" ] && [ "$(cat "$before")" = "$(cat "$new")" ]; then
-    cat "$before" >"$new" || exit 1
+before=$STATE/$run/hosts.before new=$STATE/$run/hosts.new whole=$STATE/$run/hosts.whole part=$hosts.kr-$run
+write_in_place() { cat "$whole" >"$hosts" && sync "$hosts" && rm -f "$whole"; }
+write_part() { cp -a "$hosts" "$part" && cat "$new" >"$part" && sync "$part"; }
+if [ -e "$whole" ]; then write_in_place || exit 1; fi
+if [ ! -e "$before" ]; then
+    cp -p "$hosts" "$before.part" || exit 1
+    sync "$before.part" || exit 1
+    mv "$before.part" "$before" || exit 1
 fi
 
-cp -a "$hosts" "$hosts.kr-$run" && cat "$new" >"$hosts.kr-$run" && sync "$hosts.kr-$run" ||
-    { rm -f "$hosts.kr-$run"; exit 1; }
-# In a container the file is a mount point: a rename onto it fails, writing into it works.
-if ! mv "$hosts.kr-$run" "$hosts" 2>/dev/null; then
-    rm -f "$hosts.kr-$run"
-    sync "$new" && mv "$new" "$whole" && sync "$STATE/$run" && in_place || exit 1
+# Copy the file without our block. Lines after the begin marker are buffered, and dropped only at the end marker: if
+# somebody has deleted that marker, the lines below must survive. Every write is checked, so a full disk loses no line.
+in_block=no buffered=
+{
+    while IFS= read -r line || [ -n "$line" ]; do
+        case $in_block,$line in
+        *",$begin")
+            printf %s "$buffered" || exit 1
+            in_block=yes buffered=
+            ;;
+        *",$end") in_block=no buffered= ;;
+        yes,*) buffered="$buffered$line
+" ;;
+        *) printf '%s\n' "$line" || exit 1 ;;
+        esac
+    done <"$hosts"
+    printf %s "$buffered" || exit 1
+} >"$new"
+if [ -n "$lines" ]; then
+    printf '%s\n%s\n%s\n' "$begin" "$lines" "$end" >>"$new" || exit 1
+elif [ "$(sha256sum <"$before")" != "$(sha256sum <"$new")" ] && [ "$(cat "$before")" = "$(cat "$new")" ]; then
+    cat "$before" >"$new" || exit 1 # Only the final newline differs, so restore the original ending.
+fi
+
+write_part || { rm -f "$part"; exit 1; }
+# In a container the file is a mount point: a rename onto it fails, but writing into it works.
+if ! mv "$part" "$hosts" 2>/dev/null; then
+    rm -f "$part"
+    sync "$new" || exit 1
+    mv "$new" "$whole" || exit 1
+    sync "$STATE/$run" || exit 1
+    write_in_place || exit 1
 fi
 sync "$hosts"

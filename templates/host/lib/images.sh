@@ -1,37 +1,41 @@
-# Which images the container runtimes of this host have.
-# find_images HUNG: must be called first. Only a runtime that is up is asked, because a question would start it, and none
-# of those in HUNG, because each question would wait. containerd lists all its images as fast as it says whether it has one.
-# If RUNTIME names the one that kubelet uses, no other counts.
+# Looks up images in this host's container runtimes.
+
+# find_images HUNG: must be called first. It skips runtimes that are down, because a query would start them, and those in
+# HUNG, because every query would wait. If RUNTIME names the runtime that kubelet uses, the others are ignored.
 find_images() {
-    runtimes='' silent=$1
+    runtimes='' hung_runtimes=$1
     set -- docker containerd crio
     for state in $(systemctl is-active docker.service containerd.service crio.service 2>/dev/null); do
-        if [ "${runtime:-$1}" = "$1" ]; then
-            case $state/$silent in */*"$1"*) ;; active/*) runtimes="$runtimes $1" ;; esac
+        if [ "$state" = active ] && [ "${runtime:-$1}" = "$1" ]; then
+            case $hung_runtimes in *"$1"*) ;; *) runtimes="$runtimes $1" ;; esac
         fi
         shift
     done
-    case $runtimes in *containerd*) images=$(timeout 5 ctr --namespace k8s.io images ls --quiet 2>/dev/null) || images=unknown ;; esac
+    case $runtimes in # containerd lists all its images as fast as it looks up one.
+    *containerd*) images=$(timeout 5 ctr --namespace k8s.io images ls --quiet 2>/dev/null) || images=unknown ;;
+    esac
 }
-has_image() { # NAME...: whether a runtime has it under one of these names; 2 if one that may have it does not say
-    found=1
-    [ -n "$runtimes" ] && [ -z "$silent" ] || found=2
-    for asked in $runtimes; do
-        "in_$asked" "$@"
-        case $? in 0) return 0 ;; 1) ;; *) found=2 ;; esac
+has_image() { # NAME...: returns 0 if a runtime has the image under one of these names, 1 if none has, and 2 if unknown.
+    verdict=1
+    if [ -z "$runtimes" ] || [ -n "$hung_runtimes" ]; then verdict=2; fi
+    for candidate in $runtimes; do
+        "${candidate}_has_image" "$@"
+        case $? in
+        0) return 0 ;;
+        1) ;;
+        *) verdict=2 ;;
+        esac
     done
-    return "$found"
+    return "$verdict"
 }
-in_docker() { timeout 5 docker image inspect "$1" >/dev/null 2>&1; }
-in_containerd() {
-    [ "$images" != unknown ] || return 2
+docker_has_image() { timeout 5 docker image inspect "$1" >/dev/null 2>&1; }
+crio_has_image() { timeout 5 crictl -r unix:///run/crio/crio.sock inspecti -q "$1" >/dev/null 2>&1; }
+containerd_has_image() {
+    if [ "$images" = unknown ]; then return 2; fi
+    newline='
+'
     for name; do
-        case "
-$images
-" in *"
-$name
-"*) return 0 ;; esac
+        case $newline$images$newline in *"$newline$name$newline"*) return 0 ;; esac
     done
     return 1
 }
-in_crio() { timeout 5 crictl -r unix:///run/crio/crio.sock inspecti -q "$1" >/dev/null 2>&1; }

@@ -1,10 +1,12 @@
-# open_parts PATH: succeeds if nobody but root, or who runs this, can change it or put another one in its place. Else it
-# prints each folder, link or file on the way that allows it. Only such a program runs as root, and only into such a folder
-# root writes. It walks as the kernel does: whoever can change a link decides where it leads. A path in a container begins
-# with /proc/PID/root, and has no links: they would lead out of it.
-open_parts() (
-    root='' rest=$1 at='' links=0 code=0
-    open() { printf '%s\n' "$1" && code=1; }
+# Root runs only trusted binaries, and writes only to trusted directories. A path is trusted if nobody but root or the
+# current user can change or replace it.
+
+# untrusted_parts PATH: succeeds if PATH is trusted. Otherwise prints each directory, link or file along the path that
+# others can change. It resolves the path as the kernel does, because whoever can change a link decides where it leads.
+# A path in a container starts with /proc/PID/root, and may contain no links, because they would lead out of the container.
+untrusted_parts() (
+    root='' rest=$1 resolved='' links=0 code=0
+    report() { printf '%s\n' "$1"; code=1; }
     case $1 in
     /proc/*/root/*) root=${1%%/root/*}/root rest=${1#*/root/} ;;
     /*) ;;
@@ -14,40 +16,65 @@ open_parts() (
     me=$(stat -L -c %u:%g /proc/self)
     while [ -n "$rest" ]; do
         name=${rest%%/*}
-        rest=${rest#"$name"} && rest=${rest#/}
+        rest=${rest#"$name"}
+        rest=${rest#/}
         case $name in
         '' | .) continue ;;
-        ..) [ -z "$root" ] && at=${at%/*} && continue || exit 1 ;;
+        ..)
+            [ -z "$root" ] || exit 1
+            resolved=${resolved%/*}
+            continue
+            ;;
         esac
-        part=$root$at/$name
-        found=$(stat -c '%u %g %A' -- "$part") || { open "$part"; break; }
-        set -- $found
-        case $3 in
-        l* | d????????[tT]) ;; # sticky: what is in it can only be replaced by its owner
-        ????????w*) false ;;
-        ?????w*) [ "$2" = 0 ] || [ "$2" = "${me#*:}" ] || is_empty "$2" ;;
-        esac && { [ "$1" = 0 ] || [ "$1" = "${me%:*}" ]; } || open "$part"
-        case $3 in l*) ;; *) at=$at/$name && continue ;; esac
-        [ -z "$root" ] && [ "$((links += 1))" -le 40 ] && to=$(readlink -- "$part") || { open "$part"; break; }
-        case $to in /*) at= ;; esac
-        rest=$to/$rest
+        part=$root$resolved/$name
+        attributes=$(stat -c '%u %g %A' -- "$part") || { report "$part"; break; }
+        is_protected $attributes || report "$part"
+        case ${attributes##* } in
+        l*) # Continue with the link's target.
+            links=$((links + 1))
+            if [ -n "$root" ] || [ "$links" -gt 40 ] || ! target=$(readlink -- "$part"); then
+                report "$part"
+                break
+            fi
+            case $target in /*) resolved= ;; esac
+            rest=$target/$rest
+            ;;
+        *) resolved=$resolved/$name ;;
+        esac
     done
     exit "$code"
 )
-is_empty() { # GID: of a group. Debian's /usr/local belongs to the group staff, which has no members.
-    members=$(getent group "$1") && [ -z "${members##*:}" ] && ! getent passwd | cut -d : -f 4 | grep -qxF "$1"
+is_protected() { # UID GID MODE: succeeds if only root and `me`, our own UID:GID, can write to such a file.
+    case $3 in
+    l* | d????????[tT]) ;; # A link's mode is irrelevant. In a sticky directory, only an entry's owner can replace it.
+    ????????w*) return 1 ;; # writable by everybody
+    ?????w*) is_trusted_group "$2" || return 1 ;;
+    esac
+    [ "$1" = 0 ] || [ "$1" = "${me%:*}" ]
 }
-is_trusted() { open_parts "$1" >/dev/null; }
-may_run() { # PROGRAM: says why not
-    [ -e "$1" ] || { echo "$1 does not exist" && return 1; }
-    is_trusted "$1" || { echo "others than root can change $1: it does not run as root" && return 1; }
+is_trusted_group() { # GID: root's group, our own, or one without members, such as `staff`, which owns Debian's /usr/local.
+    if [ "$1" = 0 ] || [ "$1" = "${me#*:}" ]; then return 0; fi
+    group_entry=$(getent group "$1") || return 1
+    [ -z "${group_entry##*:}" ] || return 1
+    ! getent passwd | cut -d : -f 4 | grep -qxF "$1"
 }
-open_folders() ( # FOLDER: as open_parts, for what is there of the path
-    near=$1
-    while [ ! -e "$near" ] && [ ! -L "$near" ]; do near=${near%/*} near=${near:-/}; done
-    open_parts "$near" || exit 1
-    [ ! -k "$1" ] || { printf '%s\n' "$1" && exit 1; } # what is sticky is for everybody
+is_trusted() { untrusted_parts "$1" >/dev/null; }
+may_run() { # BINARY: fails with a message unless it exists and is trusted.
+    [ -e "$1" ] || { echo "$1 does not exist"; return 1; }
+    is_trusted "$1" || { echo "others than root can change $1: it does not run as root"; return 1; }
+}
+untrusted_directories() ( # DIRECTORY: like untrusted_parts, for a directory that may not exist yet.
+    nearest=$1
+    while [ ! -e "$nearest" ] && [ ! -L "$nearest" ]; do
+        nearest=${nearest%/*}
+        nearest=${nearest:-/}
+    done
+    untrusted_parts "$nearest" || exit 1
+    if [ -k "$1" ]; then # A sticky directory is meant to be shared.
+        printf '%s\n' "$1"
+        exit 1
+    fi
 )
-is_private() { # FOLDER: whether only root can write to it; says why not
-    open_folders "$1" >/dev/null || { echo "others than root can write to $1" && return 1; }
+is_private() { # DIRECTORY: fails with a message unless only root can write to it.
+    untrusted_directories "$1" >/dev/null || { echo "others than root can write to $1"; return 1; }
 }

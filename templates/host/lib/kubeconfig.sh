@@ -1,28 +1,28 @@
-# Reads the file that the variable kubeconfig names. Secrets pass through builtins and pipes, never through an argv.
-setting() { # NAME: its values, one a line
+# Reads the file in the variable `kubeconfig`. Secrets pass only through builtins and pipes, never through arguments.
+kubeconfig_value() { # NAME: prints each value of that key on its own line.
     sed -n "s/^[ -]*$1:[[:space:]]*//p" "$kubeconfig" | tr -d "\"'\r"
 }
-named_file() { # NAME: the content of the file that this setting names, relative to the kubeconfig
-    path=$(setting "$1")
+referenced_file() { # NAME: prints the file whose path is the value of that key, relative to the kubeconfig.
+    path=$(kubeconfig_value "$1")
     case $path in '' | /*) ;; *) path=${kubeconfig%/*}/$path ;; esac
     cat -- "$path" 2>/dev/null
 }
-kubeconfig_file() { # NAME: the file that the kubeconfig has in base64, or names
-    data=$(setting "$1-data")
-    if [ -n "$data" ]; then printf '%s\n' "$data" | base64 -d 2>/dev/null; else named_file "$1"; fi
+kubeconfig_file() { # NAME: prints a file that the kubeconfig embeds in base64, or refers to.
+    data=$(kubeconfig_value "$1-data")
+    if [ -n "$data" ]; then printf '%s\n' "$data" | base64 -d 2>/dev/null; else referenced_file "$1"; fi
 }
 kubeconfig_token() {
-    token=$(setting token)
-    if [ -n "$token" ]; then printf '%s\n' "$token"; else named_file tokenFile; fi
+    token=$(kubeconfig_value token)
+    if [ -n "$token" ]; then printf '%s\n' "$token"; else referenced_file tokenFile; fi
 }
-why_unusable() { # why the kubeconfig gives no login; nothing if it gives one
-    command -v curl >/dev/null || { echo "curl is not installed" && return; }
-    [ -r "$kubeconfig" ] || { echo "there is no $kubeconfig" && return; }
-    for one in user cluster; do
-        [ "$(grep -cE "^[ -]*$one:[[:space:]]*\$" "$kubeconfig")" -le 1 ] ||
-            { echo "$kubeconfig has more than one $one" && return; }
+why_unusable() { # Prints why the kubeconfig cannot be used to log in, or nothing if it can.
+    command -v curl >/dev/null || { echo "curl is not installed"; return; }
+    [ -r "$kubeconfig" ] || { echo "there is no $kubeconfig"; return; }
+    for section in user cluster; do
+        [ "$(grep -cE "^[ -]*$section:[[:space:]]*\$" "$kubeconfig")" -le 1 ] ||
+            { echo "$kubeconfig has more than one $section"; return; }
     done
-    if [ "$(setting insecure-skip-tls-verify)" = true ]; then
+    if [ "$(kubeconfig_value insecure-skip-tls-verify)" = true ]; then
         echo "$kubeconfig does not check who answers (insecure-skip-tls-verify)"
     elif [ -n "$(kubeconfig_file client-certificate)" ] && [ -n "$(kubeconfig_file client-key)" ]; then
         return 0

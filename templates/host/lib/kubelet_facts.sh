@@ -1,13 +1,13 @@
 {% include "host/lib/certificate.sh" %}
 {% include "host/lib/kubeconfig.sh" %}
-# kubelet_facts UNIT: which runtime this host's kubelet uses, and which Node it is. Only the named settings leave the host.
+# kubelet_facts UNIT: reports kubelet's runtime and Node name. Only the settings named here leave the host.
 kubelet_facts() {
     settings=$(kubelet_settings "$1")
     [ -n "$settings" ] || return 0
     kubelet_endpoint | fact kubelet_endpoint
     kubelet_flag hostname-override | fact kubelet_name
-    static_pod_path
-    image_collection
+    pod_path_fact
+    image_gc_facts
     kubeconfig=$(kubelet_flag kubeconfig)
     kubeconfig=${kubeconfig:-/etc/kubernetes/kubelet.conf}
     if [ -r "$kubeconfig" ] && command -v openssl >/dev/null; then
@@ -17,10 +17,10 @@ kubelet_facts() {
         echo "$pem" | SSL_CERT_FILE=/dev/null openssl x509 -noout -subject 2>/dev/null | fact kubelet_subject
     fi
 }
-# kubelet_settings UNIT: the command line of the running kubelet, or else the text of its unit and environment files.
-# A kubelet in another network namespace belongs to a cluster that runs in containers here.
+# kubelet_settings UNIT: prints the command line of the running kubelet, or else its unit and environment files.
+# A kubelet in another network namespace belongs to a different cluster, which runs in containers on this host.
 kubelet_settings() {
-    # shellcheck disable=SC2013 # these paths have no blanks
+    # shellcheck disable=SC2013 # these paths contain no spaces
     for comm in $(grep -lsx kubelet /proc/[0-9]*/comm); do
         if [ "${comm%/comm}/ns/net" -ef /proc/self/ns/net ]; then
             tr '\0' ' ' 2>/dev/null <"${comm%/comm}/cmdline" && return
@@ -32,27 +32,30 @@ kubelet_settings() {
         grep -sv '^ *#' "$file"
     done
 }
-kubelet_flag() { # NAME: its last value. A value that names a variable is unknown.
+kubelet_flag() { # NAME: prints the flag's last value. Fails if it is missing or refers to a variable.
     echo "$settings" | grep -oE -e "--$1[= ][^ \"';]+" | tail -n 1 | sed "s/^--$1.//" | grep -vF '$'
 }
-kubelet_endpoint() { # a flag overrides the configuration file; `docker` is dockershim, until Kubernetes 1.23
+kubelet_endpoint() { # A flag overrides the configuration file. `docker` means dockershim, up to Kubernetes 1.23.
     if [ "$(kubelet_flag container-runtime)" = docker ]; then
         echo docker
     elif ! kubelet_flag container-runtime-endpoint; then
         grep -sho 'containerRuntimeEndpoint"*:[^,]*' "$(kubelet_flag config)"
     fi
 }
-kubelet_setting() { # KEY: its last value in the configuration file and its drop-ins, in YAML or JSON
+kubelet_setting() { # KEY: prints the last value in the configuration file and its drop-ins, in YAML or JSON.
     drop_ins=$(kubelet_flag config-dir)
     cat "$(kubelet_flag config)" "${drop_ins:-/dev/null}"/*.conf 2>/dev/null | sed 's/#.*//' | tr -d "\"'\r" |
         grep -oE "(^|[ ,{])$1 *: *[^ ,}]+" | tail -n 1 | sed 's/^[^:]*: *//'
 }
-static_pod_path() { # a fact only if kubelet is known to read another directory than MANIFESTS, or none
+pod_path_fact() { # Reports only if kubelet is known to read a directory other than MANIFESTS, or none at all.
     [ -n "$manifests" ] || return 0
     pod_path=$(kubelet_flag pod-manifest-path) || pod_path=$(kubelet_setting staticPodPath)
     kubelet_config=$(kubelet_flag config)
     case $pod_path in
-    '') [ -r "$kubelet_config" ] && ! echo "$settings" | grep -q pod-manifest-path || return 0 ;;
+    '') # An empty path is certain only if the configuration is readable and no flag has an unknown value.
+        [ -r "$kubelet_config" ] || return 0
+        if echo "$settings" | grep -q pod-manifest-path; then return 0; fi
+        ;;
     /*) ;;
     *) pod_path=${kubelet_config%/*}/$pod_path ;;
     esac
@@ -60,7 +63,7 @@ static_pod_path() { # a fact only if kubelet is known to read another directory 
         echo "$pod_path" | fact kubelet_pod_path
     fi
 }
-image_collection() { # the disk of the images, and the usage at which kubelet deletes unused ones
+image_gc_facts() { # Reports the disk that holds the images, and the usage at which kubelet deletes unused ones.
     [ -r "$(kubelet_flag config)" ] || return 0
     { kubelet_flag image-gc-high-threshold || kubelet_setting imageGCHighThresholdPercent; } | fact image_gc_percent
     case $(kubelet_endpoint) in

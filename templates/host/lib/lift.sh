@@ -1,3 +1,5 @@
 hold=$STATE/hold
-[ ! -e "$hold" ] || [ "$(cat "$hold")" = "${undone:-$RUN}" ] || exit 1
+if [ -e "$hold" ] && [ "$(cat "$hold")" != "${undone:-$RUN}" ]; then
+    exit 1 # The hold belongs to another run.
+fi
 rm -f "$hold" && sync "$STATE"

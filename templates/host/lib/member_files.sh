@@ -1,9 +1,11 @@
 {% include "host/lib/files.sh" %}
 {% include "host/lib/wal.sh" %}
-# Both lists are of FOLDER [WAL]: a member's files by their path in FOLDER, and a write-ahead log in a folder of its own.
-list_restored() { # inode, birth, size, path; without the device, whose number may change with a reboot
-    (cd "$1" && stat_files '%i %W %s %n' .) && { [ -z "${2-}" ] || stat_wal '%i %W %s wal/%n' "$2"; }
+# Both functions take MEMBER [WAL], and list the files in MEMBER by relative path, then those of a separate WAL directory.
+list_restored() { # Prints inode, birth time, size and path. The device number is omitted, because a reboot may change it.
+    (cd "$1" && stat_files '%i %W %s %n' .) || return
+    if [ -n "${2-}" ]; then stat_wal '%i %W %s wal/%n' "$2"; fi
 }
-list_old() { # inode, size, time of the last change, path
-    (cd "$1" && stat_files '%i %s %Y %n' .) && { [ -z "${2-}" ] || stat_wal '%i %s %Y wal/%n' "$2"; }
+list_old() { # Prints inode, size, modification time and path.
+    (cd "$1" && stat_files '%i %s %Y %n' .) || return
+    if [ -n "${2-}" ]; then stat_wal '%i %s %Y wal/%n' "$2"; fi
 }

@@ -1,3 +1,3 @@
 {% include "host/lib/move_manifests.sh" %}
-move "$aside" "$manifests" "$@"
+move_manifests "$aside" "$manifests" "$@"
 rmdir "$aside" 2>/dev/null || :

@@ -1,46 +1,54 @@
 {% include "host/lib/certificate.sh" %}
 {% include "host/lib/images.sh" %}
 {% include "host/lib/kubeconfig.sh" %}
-# needs_facts: what the control plane needs when it starts again, and what of that is missing or ends soon.
-# A line of NEEDS is one of these:
-#   file PATH          it must be there
-#   certificate PATH   it must be valid, if it is there
-#   kubeconfig PATH    its client certificate must be, in the file or in another one that it names
-#   image NAME FULL    a container runtime must have it under one of these names
-#   login PATH         a kubeconfig that may give a login to the API server; the first that does is enough
+# needs_facts: reports what the control plane needs in order to restart, and what is missing or expires soon.
+# Each line of NEEDS is one of these:
+#   file PATH          the file must exist
+#   certificate PATH   the certificate must be valid, if it exists
+#   kubeconfig PATH    its client certificate, embedded or referenced, must be valid
+#   image NAME FULL    a container runtime must have the image under one of these names
+#   login PATH         a kubeconfig that may allow a login to the API server; the first one that does is enough
 needs_facts() {
-    {
-        echo "$needs" | while read -r kind what full; do
-            case $kind in
-            file) [ -e "$what" ] || echo "file $what" ;;
-            image)
-                has_image "$what" "$full"
-                case $? in 1) echo "image $what" ;; 2) echo "unknown-image $what" ;; esac
-                ;;
-            esac
-        done
-    } | fact missing_needs
-    ! command -v openssl >/dev/null || echo "$needs" | while read -r kind what _; do
-        [ -r "$what" ] || continue
-        case $kind in
-        certificate) certificate "$what" <"$what" ;;
-        kubeconfig) # it may have a token instead
-            text=$(kubeconfig=$what && kubeconfig_file client-certificate)
-            [ -z "$text" ] || echo "$text" | certificate "$what"
-            ;;
-        esac
-    done | fact needed_certificates
-    told kubeconfig_servers
-    echo "$needs" | while read -r kind what _; do
-        [ "$kind" = kubeconfig ] && [ -r "$what" ] || continue
-        while read -r name value; do [ "$name" != server: ] || echo "$what $value"; done <"$what"
+    echo "$needs" | missing_needs | fact missing_needs
+    if command -v openssl >/dev/null; then
+        echo "$needs" | needed_certificates | fact needed_certificates
+    fi
+    begin_fact kubeconfig_servers
+    echo "$needs" | while read -r kind path _; do
+        if [ "$kind" != kubeconfig ] || [ ! -r "$path" ]; then continue; fi
+        while read -r name value; do
+            if [ "$name" = server: ]; then echo "$path $value"; fi
+        done <"$path"
     done
-    told logins
+    begin_fact logins
     echo "$needs" | while read -r kind kubeconfig _; do
         [ "$kind" = login ] || continue
         unusable=$(why_unusable)
         echo "$kubeconfig $unusable"
         [ -n "$unusable" ] || break
     done
-    told
+    end_fact
+}
+missing_needs() {
+    while read -r kind need full_name; do
+        case $kind in
+        file) [ -e "$need" ] || echo "file $need" ;;
+        image)
+            has_image "$need" "$full_name"
+            case $? in 1) echo "image $need" ;; 2) echo "unknown-image $need" ;; esac
+            ;;
+        esac
+    done
+}
+needed_certificates() {
+    while read -r kind need _; do
+        [ -r "$need" ] || continue
+        case $kind in
+        certificate) certificate "$need" <"$need" ;;
+        kubeconfig) # It may have a token instead of a certificate.
+            pem=$(kubeconfig=$need && kubeconfig_file client-certificate)
+            if [ -n "$pem" ]; then echo "$pem" | certificate "$need"; fi
+            ;;
+        esac
+    done
 }

@@ -1,6 +1,6 @@
-# static_pods: the files that kubelet runs from its folder MANIFESTS, and those that an open run has moved out of its sight.
-# kubelet runs all files, links to files too, whose name does not begin with a dot. The first line of each is its path.
-static_pods() {
+# static_pod_facts: reports the manifests in MANIFESTS, and those that an unfinished run has moved away. kubelet runs every
+# file, or link to a file, whose name does not start with a dot. The first line of each fact is the path.
+static_pod_facts() {
     number=0 unread=
     for file in "$manifests"/* "$manifests".kr-*/*; do
         [ -f "$file" ] || continue
@@ -15,8 +15,8 @@ static_pods() {
     done
     printf %s "$unread" | fact unread_pods
 }
-# pod_configs MANIFEST: the files on this host that may be the --config-file of its etcd. The laptop knows the pod's
-# mounts and picks one. Only a file with etcd's settings is printed.
+# pod_configs MANIFEST: reports the files on this host that may be the --config-file of the pod's etcd. The laptop knows the
+# pod's mounts and picks one. Only files that contain etcd settings are printed.
 pod_configs() {
     grep -qE 'config-file|ETCD_CONFIG_FILE' "$1" || return 0
     count=0
@@ -27,7 +27,9 @@ pod_configs() {
         fi
     done
 }
-mounted_files() { # MANIFEST: each of its paths that is a file, and each end of one of its paths below another
+# mounted_files MANIFEST: prints the files that the manifest may refer to: each of its paths that is a file, and each file
+# found by appending a suffix of one of its paths to one of its directories.
+mounted_files() {
     paths=$(grep -oE '/[A-Za-z0-9_./@+-]+' "$1" | sort -u | head -n 100)
     for directory in $paths; do
         if [ -f "$directory" ]; then echo "$directory"; fi
@@ -40,17 +42,22 @@ mounted_files() { # MANIFEST: each of its paths that is a file, and each end of 
         done
     done
 }
-agent_facts() { # UNIT...: the last one is the runtime. It is asked only while it is up, because a question would start it
-    for runtime; do :; done
+# agent_facts UNIT...: the last unit is the container runtime. It is queried only if active, because a query would start it.
+agent_facts() {
+    for runtime; do :; done # leaves the last argument in `runtime`
     {
         grep -hs '"live-restore" *: *true' /etc/docker/daemon.json
         systemctl show --property=ExecStart -- "$runtime" 2>/dev/null | grep -oE -e '--live-restore( |$|=[1tT])'
-        [ -n "$hung" ] || ! systemctl is-active --quiet -- "$runtime" 2>/dev/null ||
+        if [ -z "$hung" ] && systemctl is-active --quiet -- "$runtime" 2>/dev/null; then
             timeout 10 docker info 2>/dev/null | grep 'Live Restore Enabled: true'
+        fi
     } | fact live_restore
     [ -e "$agent" ] || return 0
-    open=$(open_parts "$agent") || { printf '%s\n' "$open" | fact open_to_agent; return 0; }
+    if ! untrusted=$(untrusted_parts "$agent"); then
+        printf '%s\n' "$untrusted" | fact open_to_agent
+        return 0
+    fi
     seconds=15
-    [ -z "$hung" ] || seconds=5 # it may wait for a runtime, which has had its time
+    if [ -n "$hung" ]; then seconds=5; fi # The agent may wait for a runtime that has already timed out once.
     timeout "$seconds" "$agent" validate 2>/dev/null | fact kublr_validate
 }

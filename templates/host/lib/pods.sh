@@ -1,45 +1,47 @@
-# The containers of this host's pods, as kubelet's own groups of processes show them, whichever runtime runs them.
+# Finds the containers of this host's pods through kubelet's cgroups, which works with every runtime.
 
-containers_of_pods() { # a line START PID POD ID for the first process of each container, without sandboxes
-    last='' seen=''
-    # A group's name has the pod's UID, then the container's id; conmon, which watches a container of CRI-O, has neither.
+containers_of_pods() { # Prints START PID POD ID for the first process of each container, except sandboxes.
+    previous_pod='' seen=''
+    # A cgroup's name has the pod's UID, then the container's id. conmon, which monitors a CRI-O container, has neither.
     grep -s kubepods /proc/[0-9]*/cgroup | sed -nE "s#^/proc/([0-9]+)/cgroup:.*[/-]pod([0-9a-f_-]{32,36})(\.slice)?[/:]((cri-containerd|crio|docker)[-:])?([0-9a-f]{64})(\.scope)?(/.*)?\$#\1 \2 \6#p" |
         tr _ - | sort -u | while read -r pid pod id; do
-        { read -r stat <"/proc/$pid/stat"; } 2>/dev/null || continue # it has ended
+        { read -r stat <"/proc/$pid/stat"; } 2>/dev/null || continue # The process has exited.
         set -- ${stat##*) }
         echo "$pod ${20} $pid $id $2"
     done | sort -k 1,1 -k 2,2n | while read -r pod start pid id parent; do
         case $seen in *" $id "*) continue ;; esac
         seen="$seen $id "
-        # The runtime of a cluster within a container has process ids of its own: those pods are another kubelet's.
+        # Skip the pods of a cluster that runs inside a container: their runtime is in another PID namespace.
         [ "/proc/$parent/ns/pid" -ef /proc/self/ns/pid ] || continue
-        if [ "$pod" != "$last" ]; then # a pod's first container is its sandbox, but CRI-O makes none if it can
-            last=$pod name=''
+        if [ "$pod" != "$previous_pod" ]; then # A pod's first container is its sandbox, but CRI-O omits the sandbox if it can.
+            previous_pod=$pod name=''
             { read -r name <"/proc/$pid/comm"; } 2>/dev/null
             [ "$name" != pause ] || continue
         fi
         echo "$start $pid $pod $id"
     done
 }
-older_than() { # TICKS: those that started before, in ticks since this boot; none if TICKS is empty
+containers_older_than() { # TICKS: prints the containers that started before TICKS since boot, or none if TICKS is empty.
     containers_of_pods | while read -r start rest; do [ "$start" -ge "${1:-0}" ] || echo "$start $rest"; done
 }
-began_at() { # FILE...: when the acts with these markers began, in ticks since this boot, or 0 before it; the first one first
+began_at() { # MARKER...: prints when these actions started, oldest first, in ticks since boot; 0 means a previous boot.
     for started; do
-        [ -e "$started" ] && read -r boot _ ticks _ <"$started" || continue
+        [ -e "$started" ] || continue
+        read -r boot _ ticks _ <"$started" || continue
         [ "$boot" = "$(cat /proc/sys/kernel/random/boot_id)" ] || ticks=0
         echo "$ticks"
     done | sort -n
 }
-restored_at() { # STATE: when a run has last started etcd or the API server on this host; empty if none has
+restored_at() { # STATE: prints when a run last started etcd or the API server on this host, or nothing if none has.
     began_at "$1"/*/steps/start.lift/*/started "$1"/*/steps/api.lift/*/started | tail -n 1
 }
-name_of() { # POD: its namespace and name, which kubelet gives the folder of its logs
-    for folder in /var/log/pods/*_"$1"; do
-        [ -d "$folder" ] || continue
-        folder=${folder##*/}
-        pod=${folder#*_}
-        echo "${folder%%_*}/${pod%_*}" && return
+pod_name() { # POD_UID: prints NAMESPACE/NAME, taken from the name of the pod's log directory.
+    for directory in /var/log/pods/*_"$1"; do
+        [ -d "$directory" ] || continue
+        directory=${directory##*/}
+        name_and_uid=${directory#*_}
+        echo "${directory%%_*}/${name_and_uid%_*}"
+        return
     done
     echo "pod $1"
 }

@@ -1,19 +1,29 @@
-# What the steps share that write a master's files and undo that. FROM is the folder with the archive's files.
-old_of() { # PATH RUN: where that run keeps what was there; kubelet and systemd skip names that begin with a dot
+# Shared by the steps that install a master's files from an archive, and by the steps that undo them.
+saved_path() { # PATH RUN: prints where that run saves the old file. kubelet and systemd skip names that start with a dot.
     echo "${1%/*}/.kr-$2.${1##*/}"
 }
-is_there() { [ -e "$1" ] || [ -L "$1" ]; }
-content_of() { # PATH: a line that changes with the content
-    if [ -L "$1" ]; then echo "link $(readlink "$1")"; elif [ -f "$1" ]; then sha256sum <"$1"; else echo folder; fi
+path_exists() { [ -e "$1" ] || [ -L "$1" ]; }
+is_directory() { [ -d "$1" ] && [ ! -L "$1" ]; }
+content_of() { # PATH: prints a line that identifies the content.
+    if [ -L "$1" ]; then
+        echo "link $(readlink "$1")"
+    elif [ -f "$1" ]; then
+        sha256sum <"$1"
+    else
+        echo folder
+    fi
 }
-is_same() { # FILE OTHER: equal in kind, mode, owner and content; a folder only has to be one
-    if [ -d "$1" ] && [ ! -L "$1" ]; then [ -d "$2" ] && [ ! -L "$2" ] && return; fi
-    is_there "$2" && [ "$(stat -c '%F %a %u %g' "$1")" = "$(stat -c '%F %a %u %g' "$2")" ] &&
-        [ "$(content_of "$1")" = "$(content_of "$2")" ]
+is_same() { # PATH OTHER: succeeds if both are directories, or if type, mode, owner and content are equal.
+    if is_directory "$1" && is_directory "$2"; then return 0; fi
+    path_exists "$2" || return 1
+    [ "$(stat -c '%F %a %u %g' "$1")" = "$(stat -c '%F %a %u %g' "$2")" ] || return 1
+    [ "$(content_of "$1")" = "$(content_of "$2")" ]
 }
-refuse_if_units_run() { # UNIT...: what runs would start on files that are not complete
+refuse_if_units_run() { # UNIT... A running unit would start the control plane on an incomplete set of files.
     for unit; do
-        now=$(systemctl show --property=ActiveState -- "$unit" 2>/dev/null)
-        case $now in *=active | *=activating | *=reloading) refuse "$unit is ${now#*=}: stop it first" ;; esac
+        active_state=$(systemctl show --property=ActiveState -- "$unit" 2>/dev/null)
+        case $active_state in
+        *=active | *=activating | *=reloading) refuse "$unit is ${active_state#*=}: stop it first" ;;
+        esac
     done
 }

@@ -1,5 +1,4 @@
-# readyz PORT ADDRESS: what the API server there answers to /readyz, without the checks that pass; nothing if it does not
-# answer.
+# readyz PORT ADDRESS: prints the API server's response to /readyz without the passing checks, or nothing if it has none.
 readyz() {
     case $2 in *:*) set -- "$1" "[$2]" ;; esac # IPv6
     if command -v curl >/dev/null; then
@@ -9,16 +8,23 @@ readyz() {
             timeout 5 openssl s_client -quiet -connect "$2:$1" 2>/dev/null | sed "1,/^$(printf '\r')\$/d"
     fi | sed '/^\[+\]/d'
 }
-find_api() { # PORT ADDRESS...: sets `address` to one that is ready, or else answers, and `ready` to its answer
+# find_api PORT ADDRESS...: sets `address` to one that is ready, or else to one that responds, and `ready` to its response.
+find_api() {
     port=$1 ready=
     shift
     for candidate; do
-        answer=$(readyz "$port" "$candidate")
-        [ -n "$ready" ] && [ "$answer" != ok ] || ready=$answer address=$candidate
-        [ "$ready" != ok ] || break
+        readiness=$(readyz "$port" "$candidate")
+        if [ -z "$ready" ] || [ "$readiness" = ok ]; then ready=$readiness address=$candidate; fi
+        if [ "$ready" = ok ]; then break; fi
     done
 }
-# Whether `ready` is a refusal. "Unauthorized" comes from --anonymous-auth=false. "Forbidden" may last or not: each API
-# server says it until it has read its roles.
-is_unauthorized() { case $ready in *'"Unauthorized"'* | Unauthorized) ;; *) false ;; esac; }
-wants_login() { case $ready in *'"Forbidden"'*) ;; *) is_unauthorized ;; esac; }
+# These two test whether `ready` is a refusal. "Unauthorized" comes from --anonymous-auth=false. "Forbidden" may be
+# temporary: every API server responds with it until it has loaded its roles.
+is_unauthorized() {
+    case $ready in *'"Unauthorized"'* | Unauthorized) return 0 ;; esac
+    return 1
+}
+needs_login() {
+    case $ready in *'"Forbidden"'*) return 0 ;; esac
+    is_unauthorized
+}

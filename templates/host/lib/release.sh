@@ -1,5 +1,7 @@
-! grep -q "\"run\":\"$RUN\"" "$STATE/claim" 2>/dev/null || mv "$STATE/claim" "$STATE/$RUN/claim.released" || exit 1
-# Also if an act died right after that. With another run's claim the heartbeat is another run's, too.
+if grep -q "\"run\":\"$RUN\"" "$STATE/claim" 2>/dev/null; then
+    mv "$STATE/claim" "$STATE/$RUN/claim.released" || exit 1
+fi
+# Clean up even if an interrupted attempt has already released the claim.
 rm -f "$STATE/$RUN/claim" "$STATE/$RUN/reserve"
-[ -e "$STATE/claim" ] || rm -f "$STATE/alive"
+[ -e "$STATE/claim" ] || rm -f "$STATE/alive" # If another run has the claim, the heartbeat belongs to that run.
 sync "$STATE"

@@ -1,5 +1,5 @@
-# Removes what run UNDONE made on this host, and nothing that is not named after it; with the snapshot, the parts of it
-# that interrupted transfers have left.
+# Removes paths that run UNDONE created on this host, and refuses any path that is not named after that run. For an
+# uploaded file, also removes the parts that interrupted transfers left.
 {% include "host/lib/act.sh" %}
 for path; do
     case $path in
@@ -11,7 +11,9 @@ for path; do
     esac
     set -- "$path"
     case $path in */snapshot.db | */files.tar) set -- "$path" "$path".receiver "$path".part.* ;; esac
-    for made; do
-        [ ! -e "$made" ] || { rm -rf "$made" && sync "${made%/*}"; } || exit 1
+    for target; do
+        [ -e "$target" ] || continue
+        rm -rf "$target" || exit 1
+        sync "${target%/*}" || exit 1
     done
 done

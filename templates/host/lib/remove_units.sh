@@ -1,11 +1,17 @@
-# remove_units PATH...: stops the timers among these files of ours, and deletes all. An act that includes this has `refuse`.
+# remove_units PATH...: stops the timers among these schedule files, and deletes all the files. Needs lib/act.sh.
 remove_units() {
     for path; do
-        [ ! -e "$path" ] || grep -q '^# Written by orchestrator' "$path" || refuse "$path was not written by orchestrator"
+        [ -e "$path" ] || continue
+        grep -q '^# Written by orchestrator' "$path" || refuse "$path was not written by orchestrator"
     done
     for path; do
-        case $path in *.timer) timer=${path##*/} ;; *) continue ;; esac
-        [ ! -e "$path" ] || { systemctl disable --quiet "$timer" && systemctl stop "$timer"; } || return 1
+        [ -e "$path" ] || continue
+        case $path in
+        *.timer)
+            systemctl disable --quiet "${path##*/}" || return 1
+            systemctl stop "${path##*/}" || return 1
+            ;;
+        esac
     done
     rm -f "$@"
 }

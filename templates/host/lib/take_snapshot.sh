@@ -1,12 +1,12 @@
-# The vendor's AGENT takes the snapshot, or etcd's gateway, which sends it in pieces, each a line with base64 (etcd 3.5,
-# api/etcdserverpb/gw, rpc.pb.gw.go). If the gateway is off, as in etcd 3.4 with a configuration file, etcdctl takes it.
-{% include "host/lib/ask_client.sh" %}
+# Takes a snapshot with the vendor's AGENT, or through etcd's gateway, which streams it as lines of base64 (etcd 3.5,
+# api/etcdserverpb/gw, rpc.pb.gw.go). If the gateway is off, as in etcd 3.4 with a configuration file, uses etcdctl.
+{% include "host/lib/query_client.sh" %}
 {% include "host/lib/etcd_tools.sh" %}
 umask 077
 safety=$STATE/$RUN/safety.db
-[ ! -e "$safety" ] || exit 0
+if [ -e "$safety" ]; then exit 0; fi
 rm -f "$safety.part"
-decode_lines() { # each line of standard input has its own padding
+decode_lines() { # Decodes base64 in which each line has its own padding.
     if [ "$(printf 'YQ==\nYg==\n' | base64 -d 2>/dev/null)" = ab ]; then
         base64 -d
     else
@@ -14,28 +14,29 @@ decode_lines() { # each line of standard input has its own padding
         awk '{ print | "base64 -d" } /=$/ { close("base64 -d") }'
     fi
 }
-ask_gateway() { # CERT KEY
+save_with_gateway() { # CERT KEY
     fetch POST "$client_url/v3/maintenance/snapshot" "$client_address" "$client_ca" "$1" "$2" '{}' 2>/dev/null |
         grep -o '"blob":"[^"]*"' | cut -d '"' -f 4 | decode_lines >"$safety.part"
 }
-ask_etcdctl() {
+save_with_etcdctl() {
     rm -f "$safety.part"
     set -- --endpoints "$client_url" ${client_ca:+--cacert "$client_ca" --cert "$peer_cert" --key "$peer_key"}
-    for etcdctl in $(etcdctls "$member"); do
-        ETCDCTL_API=3 "$etcdctl" "$@" snapshot save "$safety.part" && return
+    for etcdctl in $(find_etcdctls "$member"); do
+        if ETCDCTL_API=3 "$etcdctl" "$@" snapshot save "$safety.part"; then return 0; fi
     done
 }
 if [ -n "$agent" ]; then
-    may_run "$agent" && "$agent" etcd backup --file "$safety.part" || exit 1
+    may_run "$agent" || exit 1
+    "$agent" etcd backup --file "$safety.part" || exit 1
 else
-    # A member that has started without a quorum takes connections and never answers.
+    # A member that started without a quorum accepts connections but never responds. 28 is a timeout.
     fetch_s=20
     fetch GET "$client_url/version" "$client_address" "$client_ca" "$client_cert" "$client_key" >/dev/null 2>&1
     [ $? != 28 ] || { echo "the member at $client_url does not answer: it may have lost its quorum"; exit 1; }
     fetch_s=1500
-    ask_gateway "$client_cert" "$client_key"
-    [ -s "$safety.part" ] || ask_gateway "$peer_cert" "$peer_key" # see ask_client
-    [ -s "$safety.part" ] || ask_etcdctl
+    save_with_gateway "$client_cert" "$client_key"
+    [ -s "$safety.part" ] || save_with_gateway "$peer_cert" "$peer_key" # see query_client
+    [ -s "$safety.part" ] || save_with_etcdctl
     [ -s "$safety.part" ] || { echo "the member at $client_url sends no snapshot"; exit 1; }
 fi
 # etcd ends a snapshot with the sha256 of all that precedes it (etcd 3.5, api/v3rpc/maintenance.go).

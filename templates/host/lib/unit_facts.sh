@@ -1,40 +1,45 @@
-# How systemd has read units of services.
-# service UNIT: a line for each property. In its files we would have to read quotes, drop-ins and specifiers ourselves,
-# and `systemctl show` joins the words of a command line by blanks.
 {% include "host/lib/unit_object.sh" %}
-service() {
+# service_properties UNIT: prints each property on a line, as systemd has parsed it. Reading the unit files would mean
+# handling quotes, drop-ins and specifiers ourselves, and `systemctl show` joins a command's words with spaces.
+service_properties() {
     unit_object "$1" || return 0
     busctl get-property $manager "$object" $manager.Service \
         ExecStart Environment EnvironmentFiles User WorkingDirectory RootDirectory 2>/dev/null
 }
-environment_files() { # of the unit in SHOWN, in the order in which systemd reads them
-    echo "$shown" | while read -r line; do
+environment_files() { # Prints the environment files in `properties`, in the order in which systemd reads them.
+    echo "$properties" | while read -r line; do
         case $line in EnvironmentFile*=*) line=${line#EnvironmentFile*=} ;; *) continue ;; esac
-        for file in ${line% (ignore_errors=*}; do [ ! -f "$file" ] || echo "$file"; done
+        for file in ${line% (ignore_errors=*}; do
+            if [ -f "$file" ]; then echo "$file"; fi
+        done
     done
 }
-unit_facts() { # NAME UNIT: what it is, if it exists. Sets `shown`, and `texts` to all that has its settings.
-    texts=
-    shown=$(systemctl show --property=LoadState,User,EnvironmentFiles -- "$2" 2>/dev/null)
-    case $shown in *LoadState=loaded*) ;; *) return 0 ;; esac
-    texts=$(service "$2")
-    echo "$texts" | fact "$1_unit"
+# unit_facts NAME UNIT: reports the unit, if it exists. Sets `properties`, and `unit_settings` to the text of all its settings.
+unit_facts() {
+    unit_settings=
+    properties=$(systemctl show --property=LoadState,User,EnvironmentFiles -- "$2" 2>/dev/null)
+    case $properties in *LoadState=loaded*) ;; *) return 0 ;; esac
+    unit_settings=$(service_properties "$2")
+    echo "$unit_settings" | fact "$1_unit"
     number=0
     for file in $(environment_files); do
         number=$((number + 1))
         fact "$1_environment_$number" <"$file"
-        texts="$texts
+        unit_settings="$unit_settings
 $(cat "$file")"
     done
 }
-etcd_unit() { # its configuration file is not in `texts`
+etcd_unit_facts() { # Also sets `config` to etcd's configuration file, whose content is not in `unit_settings`.
     unit_facts etcd "$etcd_unit"
-    [ -n "$texts" ] || return 0
-    config=$(echo "$texts" | grep -ohE 'config-file("? "|[= ])/[^" ]*|ETCD_CONFIG_FILE="?/[^" ]*' | head -n 1)
-    config=${config#"${config%%/*}"}
-    [ ! -f "$config" ] || { echo "$config" | fact config_path && fact config <"$config"; }
-    program=$(echo "$texts" | sed -n '1s/^[^"]*"\([^"]*\)".*/\1/p')
-    [ "$(head -c 2 "$program" 2>/dev/null)" != '#!' ] || head -c 10000 "$program" | fact script
-    user=$(echo "$shown" | sed -n 's/^User=//p')
+    [ -n "$unit_settings" ] || return 0
+    config=$(echo "$unit_settings" | grep -ohE 'config-file("? "|[= ])/[^" ]*|ETCD_CONFIG_FILE="?/[^" ]*' | head -n 1)
+    config=${config#"${config%%/*}"} # Drop everything before the path.
+    if [ -f "$config" ]; then
+        echo "$config" | fact config_path
+        fact config <"$config"
+    fi
+    program=$(echo "$unit_settings" | sed -n '1s/^[^"]*"\([^"]*\)".*/\1/p')
+    if [ "$(head -c 2 "$program" 2>/dev/null)" = '#!' ]; then head -c 10000 "$program" | fact script; fi
+    user=$(echo "$properties" | sed -n 's/^User=//p')
     id=$(id -u "$user" 2>/dev/null) && echo "$id:$(id -g "$user")" | fact owner
 }

@@ -1,8 +1,8 @@
-# Asks the API server on this host what it serves. Numbers, names of Nodes and the leases of the control plane leave the
-# host, never the content of another object. Changes nothing: the client's key or token is below RUN while this runs.
+# Queries what the API server on this host serves. Only counts, Node names and the control plane's leases leave the host,
+# never the content of another object. Changes nothing, except that the client's key or token is below RUN meanwhile.
 # values: state run port addresses kubeconfig seconds resources...
-#   addresses    where the API server listens on this host, with blanks between
-#   kubeconfig   a file on this host with a client certificate or a token, of one user of one cluster
+#   addresses    where the API server listens on this host, separated by spaces
+#   kubeconfig   a file on this host with a client certificate or a token, for one user of one cluster
 #   seconds      how long to wait for lease renewals; with 0 there is no watch
 #   resources    GROUP/RESOURCE to count; the core group is empty
 {% include "host/lib/facts.sh" %}
@@ -10,62 +10,73 @@
 {% include "host/lib/api_client.sh" %}
 {% include "host/lib/api_versions.sh" %}
 find_api "$port" $addresses
-[ "$ready" = ok ] || wants_login || { printf %s "$ready" | fact readyz && exit 0; }
+if [ "$ready" != ok ] && ! needs_login; then
+    printf %s "$ready" | fact readyz
+    exit 0
+fi
 
 umask 077
 folder=$state/$run/api.$$
 watcher=
-leave() {
-    [ -z "$watcher" ] || kill "$watcher" 2>/dev/null
+clean_up() {
+    if [ -n "$watcher" ]; then kill "$watcher" 2>/dev/null; fi
     rm -rf -- "$folder"
 }
-trap leave EXIT
+trap clean_up EXIT
 trap 'exit 1' HUP INT TERM
 
 table='Accept: application/json;as=Table;g=meta.k8s.io;v=v1'
-rows() { # PATH: a list as the table that kubectl shows, without the objects; the last line is the status
-    ask "$1" --header "$table" --write-out '\n%{http_code}'
+get_table() { # PATH: prints a list as kubectl's table, without the objects. The last line is the HTTP status.
+    api_request "$1" --header "$table" --write-out '\n%{http_code}'
 }
-list_nodes() { rows '/api/v1/nodes?includeObject=None' >"$folder/nodes"; }
-unasked=$(access)
-if [ -z "$unasked" ]; then
+list_nodes() { get_table '/api/v1/nodes?includeObject=None' >"$folder/nodes"; }
+problem=$(prepare_login)
+if [ -z "$problem" ]; then
     list_nodes
-    if is_tls_error $?; then # TLS also fails if the server ends during the handshake, so ask again
+    if is_tls_error $?; then # TLS also fails if the server exits during the handshake, so try again.
         list_nodes
-        ! is_tls_error $? || unasked="$kubeconfig does not fit the API server's certificate"
+        if is_tls_error $?; then problem="$kubeconfig does not fit the API server's certificate"; fi
     fi
-    case $(tail -n 1 "$folder/nodes") in 401 | 403) unasked="the user of $kubeconfig may not list nodes" ;; esac
-    ! wants_login || ready=$(ask /readyz)
+    case $(tail -n 1 "$folder/nodes") in 401 | 403) problem="the user of $kubeconfig may not list nodes" ;; esac
+    if needs_login; then ready=$(api_request /readyz); fi
 fi
 printf %s "$ready" | fact readyz
-[ -z "$unasked" ] || { printf %s "$unasked" | fact unasked && exit 0; }
+if [ -n "$problem" ]; then
+    printf %s "$problem" | fact unasked
+    exit 0
+fi
 
-# A watch from the newest revision brings only what is written from now on.
+# A watch from the newest revision delivers only future writes.
 leases=/apis/coordination.k8s.io/v1/namespaces
 : >"$folder/events"
 if [ "$seconds" != 0 ]; then
-    from=$(rows "$leases/kube-node-lease/leases?limit=1&includeObject=None" |
+    from=$(get_table "$leases/kube-node-lease/leases?limit=1&includeObject=None" |
         grep -o '"resourceVersion": *"[0-9]*"' | head -n 1 | tr -dc 0-9)
-    ask "$leases/kube-node-lease/leases?watch=1&timeoutSeconds=$seconds&resourceVersion=$from" \
+    api_request "$leases/kube-node-lease/leases?watch=1&timeoutSeconds=$seconds&resourceVersion=$from" \
         --no-buffer --max-time "$((seconds + 5))" >"$folder/events" &
     watcher=$!
 fi
 group=/
 for resource; do
-    [ "${resource%/*}" = "$group" ] || group=${resource%/*} versions=$(versions_of "${resource%/*}")
+    if [ "${resource%/*}" != "$group" ]; then
+        group=${resource%/*}
+        versions=$(versions_of "$group")
+    fi
     for base in $versions; do
-        rows "$base/${resource##*/}?limit=1&includeObject=None" >"$folder/list"
+        get_table "$base/${resource##*/}?limit=1&includeObject=None" >"$folder/list"
         status=$(tail -n 1 "$folder/list")
         [ "$status" = 404 ] || break
     done
-    first=$(grep -c '"cells":' "$folder/list") # with limit=1 there is at most one
-    rest=$(grep -o '"remainingItemCount": *[0-9]*' "$folder/list" | tr -dc 0-9)
-    why=
-    [ "$status" = 200 ] || why=$(grep -o '"message": *"[^"]*' "$folder/list" | head -n 1 | cut -d '"' -f 4 | cut -c 1-200)
-    echo "$resource $status $((first + ${rest:-0}))${why:+ $why}"
+    listed=$(grep -c '"cells":' "$folder/list") # at most one, because of limit=1
+    remaining=$(grep -o '"remainingItemCount": *[0-9]*' "$folder/list" | tr -dc 0-9)
+    error=
+    if [ "$status" != 200 ]; then
+        error=$(grep -o '"message": *"[^"]*' "$folder/list" | head -n 1 | cut -d '"' -f 4 | cut -c 1-200)
+    fi
+    echo "$resource $status $((listed + ${remaining:-0}))${error:+ $error}"
 done | fact counts
 expected=$(grep -o '"cells":' "$folder/nodes" | wc -l)
-renewed() { # the names of the leases in the events
+renewed() { # Prints the names of the leases in the events.
     sed -n 's/^{"type":"MODIFIED".*"metadata":{"name":"\([^"]*\)".*/\1/p' "$folder/events" | sort -u
 }
 waited=0
@@ -74,6 +85,6 @@ while [ "$waited" -lt "$seconds" ] && kill -0 "$watcher" 2>/dev/null && [ "$(ren
     waited=$((waited + 1))
 done
 renewed | fact renewed
-ask_for "$leases/kube-system/leases" kube-controller-manager | fact controller_manager
-ask_for "$leases/kube-system/leases" kube-scheduler | fact scheduler
+list_by_name "$leases/kube-system/leases" kube-controller-manager | fact controller_manager
+list_by_name "$leases/kube-system/leases" kube-scheduler | fact scheduler
 fact nodes <"$folder/nodes"

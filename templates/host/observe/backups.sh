@@ -1,10 +1,11 @@
-# Lists the backups in a folder: of each its size, its name, and its facts as one line.
+# Lists the backups in a directory, one per line: size, name and metadata.
 # values: folder bytes
-#   bytes   a longer facts file is not read completely
+#   bytes   how much of each metadata file to read at most
 cd "$folder" || exit 1
 for file in *.db *.db.*; do
     [ -f "$file" ] || continue
     printf '%s\t%s\t' "$(stat -L -c %s "$file")" "$file"
-    [ ! -f "${file%.db*}.json" ] || head -c "$bytes" "${file%.db*}.json" | tr '\n\t' '  '
+    metadata=${file%.db*}.json
+    if [ -f "$metadata" ]; then head -c "$bytes" "$metadata" | tr '\n\t' '  '; fi
     echo
 done

@@ -1,9 +1,9 @@
-# Says whether the namespace kube-system in a member's database has this uid; nothing if there is no such namespace.
+# Prints whether the kube-system namespace in a member's database has this UID, or nothing if the namespace is missing.
 # values: database uid
-# Parts between zero bytes are short. Without -z, a row of empty pages would be one line in memory.
-has() {
+# -z splits the input at zero bytes. Without it, grep would hold a long run of empty pages in memory as one line.
+contains() {
     grep -qzaF -e "$1" "$database"
 }
-has /namespaces/kube-system || exit 0
-has "$uid"
+contains /namespaces/kube-system || exit 0
+contains "$uid"
 case $? in 0) echo yes ;; 1) echo no ;; esac

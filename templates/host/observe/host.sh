@@ -1,9 +1,9 @@
-# Looks at one host: the machine, and how etcd and the API server are installed there. Changes nothing.
+# Gathers facts about one host: the machine, and how etcd and the API server are installed on it. Changes nothing.
 # values: state hosts [kubelet] [manifests] [agent] [etcd_unit] [api_unit] units...
 #   kubelet               kubelet's unit
-#   manifests             kubelet's folder, if parts of the control plane may be static pods
+#   manifests             kubelet's manifest directory, if control plane components may be static pods
 #   agent                 the vendor's agent in etcd's pod, if there is one
-#   etcd_unit, api_unit   their names, if they may be units
+#   etcd_unit, api_unit   the unit names, if etcd and the API server may be units
 {% include "host/lib/host_facts.sh" %}
 {% include "host/lib/kubelet_facts.sh" %}
 {% include "host/lib/node_facts.sh" %}
@@ -11,14 +11,17 @@
 {% include "host/lib/unit_facts.sh" %}
 host_facts "$@"
 node_facts
-[ -z "$kubelet" ] || (kubelet_facts "$kubelet")
-[ -z "$manifests" ] || static_pods
-[ -z "$agent" ] || agent_facts "$@"
-[ -z "$api_unit" ] || unit_facts api "$api_unit"
-[ -z "$etcd_unit" ] || etcd_unit
+if [ -n "$kubelet" ]; then (kubelet_facts "$kubelet"); fi
+if [ -n "$manifests" ]; then static_pod_facts; fi
+if [ -n "$agent" ]; then agent_facts "$@"; fi
+if [ -n "$api_unit" ]; then unit_facts api "$api_unit"; fi
+if [ -n "$etcd_unit" ]; then etcd_unit_facts; fi
+# Resolve the host names in every file that may configure etcd.
 {
-    [ -z "$manifests" ] || cat "$manifests"/* "$manifests".kr-*/*
-    [ -z "$manifests" ] || for file in "$manifests"/*; do pod_configs "$file"; done
-    [ -z "$etcd_unit" ] || echo "$texts"
-    [ ! -f "$config" ] || cat "$config"
+    if [ -n "$manifests" ]; then
+        cat "$manifests"/* "$manifests".kr-*/*
+        for file in "$manifests"/*; do pod_configs "$file"; done
+    fi
+    if [ -n "$etcd_unit" ]; then echo "$unit_settings"; fi
+    if [ -f "$config" ]; then cat "$config"; fi
 } 2>/dev/null | head -c 1000000 | peer_names

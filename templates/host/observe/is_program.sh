@@ -1,4 +1,4 @@
-# Exits 0 if this program exists and can be run.
+# Exits 0 if this executable exists and can be run.
 # values: program
 case $program in
 /*) [ -f "$program" ] && [ -x "$program" ] ;;

@@ -1,7 +1,8 @@
-# Prints the name of the last file of a member's write-ahead log, and its content, compressed if gzip is there. Changes nothing.
+# Prints the name of a member's last WAL file, and its content, compressed if gzip is installed. Changes nothing.
 # values: wal
+{% include "host/lib/maybe_gzip.sh" %}
 last=
-for file in "$wal"/*.wal; do last=$file; done # their names sort by age
+for file in "$wal"/*.wal; do last=$file; done # The names sort by age.
 [ -s "$last" ] || { echo "there is no log in $wal"; exit 1; }
 echo "${last##*/}"
-if command -v gzip >/dev/null; then gzip -c "$last"; else cat "$last"; fi
+maybe_gzip "$last"

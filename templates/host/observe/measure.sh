@@ -1,3 +1,4 @@
-# Prints the size and the kind of a file, and its sha256 if that is asked for.
+# Prints the size and type of a file, and its sha256 if HASHED is not empty.
 # values: path [hashed]
-stat -L -c '%s %F' "$path" && { [ -z "$hashed" ] || sha256sum <"$path"; }
+stat -L -c '%s %F' "$path" || exit
+if [ -n "$hashed" ]; then sha256sum <"$path"; fi

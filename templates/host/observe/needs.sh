@@ -1,7 +1,7 @@
-# Looks at what the control plane of a host without an etcd member needs when it starts again. Changes nothing.
+# Checks what the control plane needs in order to restart, on a host without an etcd member. Changes nothing.
 # values: needs [hung] [runtime] [encryption] shared...
-#   hung   container runtimes that do not answer
-#   shared   files that must be the same on all API servers
+#   hung     container runtimes that do not respond
+#   shared   files that must be identical on all API servers
 {% include "host/lib/facts.sh" %}
 {% include "host/lib/needs.sh" %}
 {% include "host/lib/encryption_facts.sh" %}
@@ -9,5 +9,5 @@ encryption_facts "$encryption"
 find_images "$hung"
 needs_facts
 for file; do
-    [ ! -r "$file" ] || sha256sum "$file"
+    if [ -r "$file" ]; then sha256sum "$file"; fi
 done | fact shared_files

@@ -1,4 +1,4 @@
-# Which run holds the host, and what the markers of that run, or of RUN, say. Changes nothing.
+# Reports which run has claimed the host, and the markers of RUN or else of that run. Changes nothing.
 # values: state [run]
 {% include "host/lib/forget.sh" %}
 {% include "host.sh" %}
@@ -10,12 +10,12 @@ if [ -z "$run" ] && [ -e "$state/claim" ]; then
     run=${run#*\"run\":\"}
     run=${run%%\"*}
 fi
-[ -n "$run" ] && [ -d "$state/$run" ] || exit 0
+if [ -z "$run" ] || [ ! -d "$state/$run" ]; then exit 0; fi
 echo "$run" | fact run
-acts "$state" "$run" | fact acts
-[ ! -e "$state/$run/undone" ] || fact undone <"$state/$run/undone"
-[ ! -e "$state/$run/plan.json" ] || sha256sum <"$state/$run/plan.json" | fact plan_sha256
-( # when each step began and ended, by this host's clock
+list_actions "$state" "$run" | fact acts
+if [ -e "$state/$run/undone" ]; then fact undone <"$state/$run/undone"; fi
+if [ -e "$state/$run/plan.json" ]; then sha256sum <"$state/$run/plan.json" | fact plan_sha256; fi
+( # when each step started and finished, by this host's clock
     cd "$state/$run/steps" 2>/dev/null && stat -c '%Y %n' */*/started */*/exit 2>/dev/null
 ) | fact times
 date +%s | fact now

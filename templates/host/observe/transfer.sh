@@ -1,13 +1,13 @@
-# What a transfer from master to master would need here, and which other masters this one reaches over its own network:
-# their sshd's host keys. Changes nothing.
+# Reports whether this master can take part in a direct transfer, and the SSH host keys of the other masters that it
+# reaches over its own network. Changes nothing.
 # values: peers...
-#   peers   NAME ADDRESS PORT KIND by turns; KIND is the type of its host key
-# It prints: has PROGRAM, keys LOGIN FILE or closed WHY, sees NAME ADDRESS PORT KEY_TYPE KEY
+#   peers   groups of NAME ADDRESS PORT TYPE, where TYPE is the type of the peer's host key
+# Output lines: `has BINARY`, `keys LOGIN FILE` or `closed REASON`, and `sees NAME ADDRESS PORT KEY_TYPE KEY`.
 for program in zstd gzip ssh ssh-keygen ssh-keyscan; do
-    ! command -v "$program" >/dev/null || echo "has $program"
+    if command -v "$program" >/dev/null; then echo "has $program"; fi
 done
 
-# sshd_config(5): which keys sshd would accept for the login that this question came with.
+# Find the authorized_keys file that sshd would use for the current login (sshd_config(5)).
 login=${SUDO_USER:-$(id -un)}
 home=$(getent passwd "$login" | cut -d : -f 6)
 sshd=$(PATH=$PATH:/usr/sbin:/sbin command -v sshd)
@@ -31,18 +31,20 @@ else
 fi
 
 command -v ssh-keyscan >/dev/null || exit 0
-while [ $# -ge 4 ]; do
-    name=$1 address=$2 port=$3
-    { ssh-keyscan -T 4 -p "$port" -t "$4" "$address" 2>&1 | {
-        openssh=
+scan_peer() { # NAME ADDRESS PORT TYPE: prints the host key, if the server is OpenSSH.
+    ssh-keyscan -T 4 -p "$3" -t "$4" "$2" 2>&1 | {
+        is_openssh=no
         while read -r first type key; do
             case "$first $type $key" in
-            '# '*SSH-2.0-OpenSSH*) openssh=yes ;;
-            '#'* | *' ') ;;
-            *) [ -z "$openssh" ] || echo "sees $name $address $port $type $key" ;;
+            '# '*SSH-2.0-OpenSSH*) is_openssh=yes ;;
+            '#'* | *' ') ;; # a comment, or a line without a key
+            *) if [ "$is_openssh" = yes ]; then echo "sees $1 $2 $3 $type $key"; fi ;;
             esac
         done
-    }; } &
+    }
+}
+while [ $# -ge 4 ]; do
+    scan_peer "$1" "$2" "$3" "$4" &
     shift 4
 done
 wait

@@ -1,123 +1,171 @@
-# Looks at one master's data volume and at what makes it one of the cluster, and asks its member, if it answers. Changes
-# nothing.
+# Gathers facts about one master's data volume and cluster membership, and queries its etcd member. Changes nothing.
 # values: data member [seek] [wal] [image] [full_image] [program] prefix [encryption] [needs] [hung] [runtime] shared...
 # values: client_url client_address peer_url peer_address peer_ca peer_cert peer_key client_ca client_cert client_key
-#   seek         not empty if MEMBER is a guess: then the only member on the volume counts
-#   wal          a log in a folder of its own
-#   image        of etcd's pod; FULL_IMAGE is its name with registry and tag
-#   program      etcd's own, if it is installed on the host
-#   prefix       of the API server's keys
-#   encryption   the configuration of encryption at rest
-#   hung         container runtimes that do not answer
-#   shared       files that must be the same on all masters
+#   seek         not empty if MEMBER is a guess: if the volume has exactly one member, that member is used instead
+#   wal          the WAL directory, if it is separate from MEMBER
+#   image        the image of etcd's pod; FULL_IMAGE is its name with registry and tag
+#   program      the etcd binary, if it is installed on the host
+#   prefix       the prefix of the API server's keys
+#   encryption   the configuration file for encryption at rest
+#   hung         container runtimes that do not respond
+#   shared       files that must be identical on all masters
 {% include "host/lib/facts.sh" %}
 {% include "host/lib/encryption_facts.sh" %}
-{% include "host/lib/ask_peer.sh" %}
-{% include "host/lib/ask_client.sh" %}
+{% include "host/lib/query_peer.sh" %}
+{% include "host/lib/query_client.sh" %}
 {% include "host/lib/restore_tools.sh" %}
 {% include "host/lib/needs.sh" %}
-# An etcd with damaged data opens its ports and ends, which looks like a refusal. But then the next try finds no server.
-why_refused() { # URL ADDRESS CA CERT KEY: URL and curl's words, if a server is there and TLS fails (curl(1), exit codes)
-    for _ in 1 2 3; do
-        words=$(fetch_s=1 && fetch GET "$1/version" "$2" "$3" "$4" "$5" 2>&1 >/dev/null)
-        case $?/$1 in 35/https:* | 5[1256]/https:* | 60/https:*) ;; *) return 1 ;; esac
+resolve_links() { readlink -f "$1" || echo "$1"; }
+mount_points() { cut -d ' ' -f 5 /proc/self/mountinfo; }
+
+find_members() {
+    for db in "$data"/member/snap/db "$data"/*/member/snap/db; do
+        if [ -e "$db" ]; then echo "${db%/snap/db}"; fi
     done
-    echo "$1: $words" | head -n 1
 }
-# A rename must stay on the disk where the data is: these are the paths behind symbolic links.
-real=$(readlink -f "$data") && data=$real
-found=$(for db in "$data"/member/snap/db "$data"/*/member/snap/db; do [ ! -e "$db" ] || echo "${db%/snap/db}"; done)
-case ${seek:+$(echo "$found" | wc -l)}$found in 1/*) member=$found ;; esac
-real=$(readlink -f "${member%/*}") && member=$real/${member##*/}
-[ -z "$wal" ] || ! real=$(readlink -f "$wal") || wal=$real
-told real_paths
-printf 'data %s\nmember %s\nwal %s\n' "$data" "$member" "$wal"
-told
-if [ -d "$data" ]; then
-    told data_disk && df -P -k "$data" | tail -n 1
-    told data_inodes && df -P -i "$data" | tail -n 1
-    told data_stat && stat -c '%d %u:%g %a' "$data"
-    told members_on_disk && echo "$found"
-    told data_entries && ls -A "$data"
-    told member_links && find "$data"/member -type l 2>/dev/null
-    told mounts_within && cut -d ' ' -f 5 /proc/self/mountinfo | grep -F "$(readlink -f "$data")/member"
-    told data_kib && du -sk --apparent-size "$data"
-    told data_written && stat -c '%Y' "$data/member/snap/db" 2>/dev/null
-    told
-    # Nothing can be renamed out of a mount point, even to another folder of the same disk.
-    cut -d ' ' -f 5 /proc/self/mountinfo | grep -qxF "$(readlink -f "$data")" ||
+
+disk_facts() {
+    begin_fact data_disk && df -P -k "$data" | tail -n 1
+    begin_fact data_inodes && df -P -i "$data" | tail -n 1
+    begin_fact data_stat && stat -c '%d %u:%g %a' "$data"
+    begin_fact members_on_disk && echo "$members"
+    begin_fact data_entries && ls -A "$data"
+    begin_fact member_links && find "$data"/member -type l 2>/dev/null
+    begin_fact mounts_within && mount_points | grep -F "$(readlink -f "$data")/member"
+    begin_fact data_kib && du -sk --apparent-size "$data"
+    begin_fact data_written && stat -c '%Y' "$data/member/snap/db" 2>/dev/null
+    end_fact
+    # Nothing can be renamed out of a mount point, even to another directory on the same disk.
+    if ! mount_points | grep -qxF "$(readlink -f "$data")"; then
         stat -c '%d' "${data%/*}" | fact parent_device
-fi
-for file in "$peer_ca" "$peer_cert" "$peer_key" "$client_ca" "$client_cert" "$client_key"; do
-    [ -r "$file" ] || echo "$file"
-done | sort -u | fact missing_certificates
-# One that is silent is asked no second question: together they took longer than the whole look may.
-version=$(ask_peer /version)
-asked=$?
-printf %s "$version" | fact peer_version
-if [ -n "$version" ]; then
-    ask_peer /members | fact peer_members
-    # A running etcd locks its database. If nobody locks this one, the member runs on other data, or has just ended.
-    if [ -e "$member/snap/db" ] && flock -n "$member/snap/db" true && [ -n "$(ask_peer /version)" ]; then
+    fi
+}
+
+peer_facts() {
+    query_peer /members | fact peer_members
+    # A running etcd locks its database. If this one is unlocked, the member runs on other data or has just exited.
+    if [ -e "$member/snap/db" ] && flock -n "$member/snap/db" true && [ -n "$(query_peer /version)" ]; then
         echo yes | fact database_unused
     fi
-fi
-# A member that has started without a quorum takes connections of clients and never answers. If its peer port is silent,
-# too, it has had its time.
-serves=$([ -n "$version" ] || fetch_s=3; ask_client GET /version)
-[ -z "$serves" ] || ask_health | fact client_health
-# ask_client tries two certificates: the client port refuses only if it takes neither.
-if [ -z "$version" ]; then
-    [ "$asked" = 28 ] || why_refused "$peer_url" "$peer_address" "$peer_ca" "$peer_cert" "$peer_key" | fact refusal
-elif [ -z "$serves" ] && why_refused "$client_url" "$client_address" "$client_ca" "$peer_cert" "$peer_key" >/dev/null; then
-    why_refused "$client_url" "$client_address" "$client_ca" "$client_cert" "$client_key" | fact refusal
-fi
-! command -v openssl >/dev/null || {
-    certificate "$peer_cert" <"$peer_cert"
-    [ "$peer_cert" = "$client_cert" ] || certificate "$client_cert" <"$client_cert"
-} 2>/dev/null | fact certificates_shown
-if [ -n "$serves" ]; then
-    # Which Kubernetes this is: the Namespace holds no secret, and any member knows it.
-    ask_kube_system "$prefix" | fact kube_system
-    # Who uses this etcd: each API server has a lease with its address, and every client an open connection.
+}
+
+# tls_error URL ADDRESS CA CERT KEY: prints URL and curl's message if a server listens there but TLS fails three times.
+# An etcd with damaged data opens its ports and exits, which also looks like a TLS error, but only on the first try.
+tls_error() {
+    for _ in 1 2 3; do
+        message=$(fetch_s=1 && fetch GET "$1/version" "$2" "$3" "$4" "$5" 2>&1 >/dev/null)
+        case $? in 35 | 51 | 52 | 55 | 56 | 60) ;; *) return 1 ;; esac # see the exit codes in curl(1)
+        case $1 in https:*) ;; *) return 1 ;; esac
+    done
+    echo "$1: $message" | head -n 1
+}
+
+tls_facts() {
+    if [ -z "$peer_version" ]; then
+        if [ "$peer_exit" != 28 ]; then # 28 is a timeout
+            tls_error "$peer_url" "$peer_address" "$peer_ca" "$peer_cert" "$peer_key" | fact refusal
+        fi
+    elif [ -z "$client_version" ]; then
+        # query_client tries two certificates, so the client port refuses us only if it accepts neither.
+        if tls_error "$client_url" "$client_address" "$client_ca" "$peer_cert" "$peer_key" >/dev/null; then
+            tls_error "$client_url" "$client_address" "$client_ca" "$client_cert" "$client_key" | fact refusal
+        fi
+    fi
+    command -v openssl >/dev/null || return 0
+    {
+        certificate "$peer_cert" <"$peer_cert"
+        if [ "$client_cert" != "$peer_cert" ]; then certificate "$client_cert" <"$client_cert"; fi
+    } 2>/dev/null | fact certificates_shown
+}
+
+client_facts() {
+    # The kube-system Namespace identifies the Kubernetes cluster. It holds no secret, and every member has it.
+    query_kube_system "$prefix" | fact kube_system
+    # Each API server that uses this etcd has a lease with its address.
     from=$(printf '%s/masterleases/' "$prefix" | base64 | tr -d '\n')
     to=$(printf '%s/masterleases0' "$prefix" | base64 | tr -d '\n')
-    ask_client POST /v3/kv/range "{\"key\":\"$from\",\"range_end\":\"$to\",\"keys_only\":true,\"serializable\":true}" |
+    query_client POST /v3/kv/range "{\"key\":\"$from\",\"range_end\":\"$to\",\"keys_only\":true,\"serializable\":true}" |
         fact api_leases
-    status=$(ask_client POST /v3/maintenance/status '{}')
+    status=$(query_client POST /v3/maintenance/status '{}')
     echo "$status" | fact client_status
     case $status in
     *'"revision":'*) ;;
-    *) # the gateway is off or wants a user; these two need neither
-        ask_client GET /metrics | grep '^etcd_debugging_mvcc_current_revision ' | fact client_revision
-        ask_client GET /health | fact client_alarms
+    *) # The gateway is off or requires a user. These two endpoints need neither.
+        query_client GET /metrics | grep '^etcd_debugging_mvcc_current_revision ' | fact client_revision
+        query_client GET /health | fact client_alarms
         ;;
     esac
-    case $status in *'alarm:'* | '' | HTTP/*' 4'*) etcdctls "$member" | head -n 1 | fact etcdctl ;; esac
-elif [ -n "$version" ]; then # a hash blocks the member's writes, but this one serves none
-    ask_peer /members/hashkv '{"revision":0}' | fact peer_hashkv
+    case $status in
+    *'alarm:'* | '' | HTTP/*' 4'*) find_etcdctls "$member" | head -n 1 | fact etcdctl ;;
+    esac
+}
+
+connected_clients() { # Prints the address of each open connection to the client port, in hex.
+    port=${client_url##*:}
+    established="^ *[0-9]+: [0-9A-F]+:$(printf %04X "${port%%/*}") [0-9A-F]+:[0-9A-F]+ 01 "
+    grep -hE "$established" /proc/net/tcp /proc/net/tcp6 2>/dev/null |
+        while read -r _ _ remote _; do echo "${remote%:*}"; done | sort -u
+}
+
+# Report the paths behind symbolic links, because a rename must stay on the disk that holds the data.
+data=$(resolve_links "$data")
+members=$(find_members)
+if [ -n "$seek" ] && [ -n "$members" ] && [ "$(echo "$members" | wc -l)" -eq 1 ]; then
+    member=$members
 fi
-port=${client_url##*:}
-grep -hE "^ *[0-9]+: [0-9A-F]+:$(printf %04X "${port%%/*}") [0-9A-F]+:[0-9A-F]+ 01 " /proc/net/tcp /proc/net/tcp6 2>/dev/null |
-    while read -r _ _ remote _; do echo "${remote%:*}"; done | sort -u | fact client_connections
+member=$(resolve_links "${member%/*}")/${member##*/}
+if [ -n "$wal" ]; then wal=$(resolve_links "$wal"); fi
+begin_fact real_paths
+printf 'data %s\nmember %s\nwal %s\n' "$data" "$member" "$wal"
+end_fact
+if [ -d "$data" ]; then disk_facts; fi
+for file in "$peer_ca" "$peer_cert" "$peer_key" "$client_ca" "$client_cert" "$client_key"; do
+    [ -r "$file" ] || echo "$file"
+done | sort -u | fact missing_certificates
+
+# A port that does not respond gets no second query: the timeouts would add up to more than this probe may take.
+peer_version=$(query_peer /version)
+peer_exit=$?
+printf %s "$peer_version" | fact peer_version
+if [ -n "$peer_version" ]; then peer_facts; fi
+# A member that started without a quorum accepts client connections but never responds. If we have already waited in
+# vain for its peer port, a short timeout is enough.
+client_version=$(
+    if [ -z "$peer_version" ]; then fetch_s=3; fi
+    query_client GET /version
+)
+if [ -n "$client_version" ]; then query_health | fact client_health; fi
+tls_facts
+if [ -n "$client_version" ]; then
+    client_facts
+elif [ -n "$peer_version" ]; then # Hashing blocks a member's writes, but this member serves none.
+    query_peer /members/hashkv '{"revision":0}' | fact peer_hashkv
+fi
+connected_clients | fact client_connections
+
 encryption_facts "$encryption"
-told owner && stat -c '%u:%g %a %C' "$member" 2>/dev/null
-told database_bytes && stat -c %s "$member/snap/db" 2>/dev/null
-told
-[ -z "$wal" ] || { df -P -k "$wal" || df -P -k "${wal%/*}"; } 2>/dev/null | tail -n 1 | fact wal_disk
-told versions
+begin_fact owner && stat -c '%u:%g %a %C' "$member" 2>/dev/null
+begin_fact database_bytes && stat -c %s "$member/snap/db" 2>/dev/null
+end_fact
+if [ -n "$wal" ]; then
+    { df -P -k "$wal" || df -P -k "${wal%/*}"; } 2>/dev/null | tail -n 1 | fact wal_disk
+fi
+begin_fact versions
 for tool in systemctl stat flock; do "$tool" --version 2>/dev/null | head -n 1; done
-told
-# What a run pushes passes through sudo.
-[ -z "${SUDO_USER-}" ] || timeout 5 sudo -n -l -U "$SUDO_USER" 2>/dev/null | grep -oE '!?log_(input|stdin)' | fact sudo_logs
+end_fact
+if [ -n "${SUDO_USER-}" ]; then # Uploads pass through sudo, which may log its input.
+    timeout 5 sudo -n -l -U "$SUDO_USER" 2>/dev/null | grep -oE '!?log_(input|stdin)' | fact sudo_logs
+fi
 find_images "$hung"
-told tools && restore_tools "$member" "$image" "$full_image"
-told
+begin_fact tools && restore_tools "$member" "$image" "$full_image"
+end_fact
 needs_facts
-# Only a binary is asked: a script of that name might start etcd, whatever its arguments are.
-case $(head -c 4 "$program" 2>/dev/null) in *ELF) tool_version "$program" | fact etcd_version ;; esac
-told shared_files
+# Run PROGRAM only if it is a binary: a wrapper script might start etcd, whatever its arguments are.
+case $(head -c 4 "$program" 2>/dev/null) in
+*ELF) tool_version "$program" | fact etcd_version ;;
+esac
+begin_fact shared_files
 for file; do
-    [ ! -r "$file" ] || sha256sum "$file"
+    if [ -r "$file" ]; then sha256sum "$file"; fi
 done
-told
+end_fact

@@ -1,26 +1,37 @@
-# Deletes what an earlier rehearsal has left here, and checks that this host can carry one.
+# Deletes what a previous rehearsal left here, and checks that this host can run a rehearsal.
 # values: disk_kb memory_kb [member] [api] [api_port] brought...
-#   member    where the etcd of this host has its data, if it has one
-#   api       not empty if an API server is wanted; `api_port` is that of the host's own, if it has one
-#   brought   the names of the programs that the laptop has just sent, if any
+#   member    the data directory of this host's etcd, if it has one
+#   api       not empty if the rehearsal needs an API server; API_PORT is the port of this host's own, if it has one
+#   brought   the names of the binaries that the laptop has just uploaded, if any
 {% include "host/lib/find_server.sh" %}
 {% include "host/lib/find_api_server.sh" %}
 {% include "host/lib/holder.sh" %}
 cd "$STATE/$RUN" || exit 1
 rm -rf throwaway snapshot.db*
 for name in etcd etcdutl etcdctl kube-apiserver; do
-    case " $* " in *" $name "*) chmod 700 "$name" ;; *) rm -f "$name" "$name".* ;; esac || exit 1
+    case " $* " in
+    *" $name "*) chmod 700 "$name" || exit 1 ;;
+    *) rm -f "$name" "$name".* || exit 1 ;;
+    esac
 done
-for old in steps/*/*; do [ "${old##*/}" = "$ATTEMPT" ] || rm -rf "$old"; done
-[ ! -e "$STATE/claim" ] || { echo "this host is $(holder "$STATE/claim")"; exit 1; }
+for old in steps/*/*; do
+    if [ "${old##*/}" != "$ATTEMPT" ]; then rm -rf "$old"; fi
+done
+[ ! -e "$STATE/claim" ] || { echo "this host is $(describe_holder "$STATE/claim")"; exit 1; }
 
-enough() { # WHAT FREE_KB NEEDED_KB
+require_free() { # WHAT FREE_KB NEEDED_KB
     [ "$2" -ge "$3" ] || { echo "not enough free $1: $(($2 >> 10)) MiB, and a rehearsal needs $(($3 >> 10)) MiB"; exit 1; }
 }
-disk=$(df -P -k . | tail -n 1) && set -- $disk && enough "space in $STATE" "$4" "$disk_kb"
-memory=$(grep MemAvailable /proc/meminfo) && set -- $memory && enough memory "$2" "$memory_kb"
+if disk=$(df -P -k . | tail -n 1); then
+    set -- $disk
+    require_free "space in $STATE" "$4" "$disk_kb"
+fi
+if memory=$(grep MemAvailable /proc/meminfo); then
+    set -- $memory
+    require_free memory "$2" "$memory_kb"
+fi
 for name in curl ${api:+openssl}; do
     command -v "$name" >/dev/null || { echo "the program $name is not installed"; exit 1; }
 done
 find_server . "$member"
-[ -z "$api" ] || find_api_server . "$api_port"
+if [ -n "$api" ]; then find_api_server . "$api_port"; fi

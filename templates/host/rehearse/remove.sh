@@ -1,2 +1,2 @@
-# Deletes what the laptop has sent for a rehearsal that does not begin.
+# Deletes the files that the laptop uploaded for a rehearsal that will not start.
 cd "$STATE/$RUN" && rm -rf snapshot.db* etcd etcd.* etcdutl* etcdctl* kube-apiserver*

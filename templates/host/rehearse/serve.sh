@@ -1,48 +1,50 @@
-# Restores the snapshot that the laptop has sent, has a throw-away etcd serve it, and asks that for its hash. What the laptop
-# has sent is deleted at the end, too. Prints the times at three moments, in seconds since the boot: at the beginning, once it
-# is restored, once it is served; then etcd's version; then its answer on a line of its own.
+# Restores the uploaded snapshot, serves it with a temporary etcd, and queries its hash. The uploaded files are deleted at the
+# end. The first output line has the uptime in seconds at the start, after the restore and after the hash, and etcd's version.
+# etcd's response follows on its own line.
 # values: [member] [api_port] unhashed seconds [resources] [egress] options...
 #   unhashed       `true` if the snapshot has no sha256 at its end
 #   seconds        how long etcd may run
-#   resources      GROUP/RESOURCE, with blanks between, if an API server is to list them
-#   options        of that API server; `egress` is the content of the file that one of them names
+#   resources      GROUP/RESOURCE, separated by spaces, if an API server should list them
+#   options        the options of that API server; EGRESS is the content of a file that one of them names
 #   RUN/snapshot.db, RUN/etcd, RUN/etcdutl or RUN/etcdctl, RUN/kube-apiserver   from the laptop
-#   `listed`, beside this step's log: when the API server began, when it was ready, its version; a line for each resource
+#   listed         next to this step's log: the API server's start time, ready time and version, then a line per resource
 {% include "host/lib/throwaway_etcd.sh" %}
 {% include "host/lib/find_server.sh" %}
 {% include "host/lib/find_api_server.sh" %}
 {% include "host/lib/throwaway_api.sh" %}
 {% include "host/lib/holder.sh" %}
-up() { read -r up _ </proc/uptime && echo "$up"; }
-renice -n 19 -p "$$" >/dev/null 2>&1 # a live etcd may be serving
-! command -v ionice >/dev/null || ionice -c 3 -p "$$"
-echo 1000 >/proc/self/oom_score_adj # if memory runs out, the kernel ends this first
+uptime_s() { read -r up _ </proc/uptime && echo "$up"; }
+renice -n 19 -p "$$" >/dev/null 2>&1 # A live etcd may be serving.
+if command -v ionice >/dev/null; then ionice -c 3 -p "$$"; fi
+echo 1000 >/proc/self/oom_score_adj # If memory runs out, the kernel kills the rehearsal first.
 
-open_folder "$STATE/$RUN/throwaway"
+enter_work_directory "$STATE/$RUN/throwaway"
 for name in snapshot.db etcd etcdutl etcdctl kube-apiserver; do
-    [ ! -e "../$name" ] || mv "../$name" . || exit 1
+    if [ -e "../$name" ]; then mv "../$name" . || exit 1; fi
 done
-[ ! -e "$STATE/claim" ] || { echo "this host is $(holder "$STATE/claim")"; exit 1; } # a restore has begun since `prepare`
+# A restore may have started since prepare.sh.
+[ ! -e "$STATE/claim" ] || { echo "this host is $(describe_holder "$STATE/claim")"; exit 1; }
 find_server "$folder" "$member"
-began=$(up) peer=unix://peer:0
-alone="--name rehearsal --data-dir data --initial-cluster rehearsal=$peer --initial-advertise-peer-urls $peer"
-ETCDCTL_API=3 "$tool" snapshot restore snapshot.db --skip-hash-check="$unhashed" $alone >log 2>&1 || {
+began=$(uptime_s) peer=unix://peer:0
+single_member="--name rehearsal --data-dir data --initial-cluster rehearsal=$peer --initial-advertise-peer-urls $peer"
+if ! ETCDCTL_API=3 "$tool" snapshot restore snapshot.db --skip-hash-check="$unhashed" $single_member >log 2>&1; then
     tail -n 5 log
     exit 1
-}
-restored=$(up)
-serve "$server" "$seconds" --quota-backend-bytes 100000000000 $alone || exit 1
-answer=$(curl -q --silent --show-error --max-time "$seconds" --request GET --data '{"revision":0}' \
+fi
+restored=$(uptime_s)
+start_etcd "$server" "$seconds" --quota-backend-bytes 100000000000 $single_member || exit 1
+response=$(curl -q --silent --show-error --max-time "$seconds" --request GET --data '{"revision":0}' \
     --unix-socket peer:0 http://localhost/members/hashkv 2>&1)
-served=$(up)
+served=$(uptime_s)
 if [ -n "$resources" ]; then
     find_api_server "$folder" "$api_port"
-    echo "$egress" >egress.json && start_api "$api_server" "$seconds" "$@" || exit 1
+    echo "$egress" >egress.json || exit 1
+    start_api "$api_server" "$seconds" "$@" || exit 1
     {
-        echo "$served $(up) $(cat api.version)"
-        for resource in $resources; do list "$resource"; done
+        echo "$served $(uptime_s) $(cat api.version)"
+        for resource in $resources; do count_objects "$resource"; done
     } >"../steps/rehearse.serve/$ATTEMPT/listed"
-    [ "$(ask /livez/etcd)" = ok ] || { echo "kube-apiserver or etcd has ended early: out of memory, or of time"; exit 1; }
+    [ "$(api_request /livez/etcd)" = ok ] || { echo "kube-apiserver or etcd has ended early: out of memory, or of time"; exit 1; }
 fi
 echo "$began $restored $served $version"
-echo "$answer"
+echo "$response"

@@ -1,4 +1,4 @@
-# Removes the drop-ins of the hold; drop-ins of others stay.
+# Removes the hold's drop-ins. Other drop-ins stay.
 # values: folder units...
 for unit; do
     rm -f "$folder/$unit.d/50-orchestrator-hold.conf"

@@ -1,2 +1,2 @@
-# Gives the host back. The run's folder stays: it holds the list of the old data, and the evidence.
+# Releases the claim on the host. The run's directory stays, because it holds the list of old files and the evidence.
 {% include "host/lib/release.sh" %}

@@ -1,3 +1,3 @@
-# Removes what run UNDONE has left.
+# Removes the files that run UNDONE left behind.
 # values: undone paths...
 {% include "host/lib/remove_made.sh" %}

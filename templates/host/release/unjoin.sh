@@ -1,3 +1,3 @@
-# Removes what run UNDONE made beside the data of a member that was to join.
+# Removes the files that run UNDONE created next to the data of a joining member.
 # values: undone paths...
 {% include "host/lib/remove_made.sh" %}

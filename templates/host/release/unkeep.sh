@@ -6,9 +6,14 @@ for path in "$kept" ${kept_wal:+"$kept_wal"}; do
     case $path in *.kr-"$undone") ;; *) refuse "$path is not named after run $undone" ;; esac
 done
 rm -rf "$kept.part"
-[ -e "$kept" ] || { rm -rf ${kept_wal:+"$kept_wal"}; exit; } # begun by an act that died
+if [ ! -e "$kept" ]; then # An interrupted attempt has already removed the data.
+    rm -rf ${kept_wal:+"$kept_wal"}
+    exit
+fi
 [ -d "$member" ] || refuse "$member is gone, and $kept is what is left of it"
 is_intact "$STATE/$undone/kept" "$kept" "$kept_wal" ||
     refuse "$kept has changed since it was set aside: check it, then remove it by hand"
-mv "$kept" "$kept.part" && sync "${kept%/*}" || exit 1 # half removed, it would look changed
+# Rename first: half-deleted data would look changed to the next attempt.
+mv "$kept" "$kept.part" || exit 1
+sync "${kept%/*}" || exit 1
 rm -rf "$kept.part" ${kept_wal:+"$kept_wal"} && sync "${kept%/*}"

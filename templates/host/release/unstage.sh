@@ -1,3 +1,3 @@
-# Removes the snapshot that run UNDONE was to restore, and what was made of it.
+# Removes the snapshot that run UNDONE was going to restore, and the data staged from it.
 # values: undone paths...
 {% include "host/lib/remove_made.sh" %}

@@ -3,8 +3,10 @@
 #   pairs   NAME=ADDRESS
 code=0
 for pair; do
-    timeout 5 getent ahosts "${pair%%=*}" 2>/dev/null | grep -q "^${pair#*=} " && continue
-    echo "${pair%%=*} does not resolve to ${pair#*=}"
-    code=1
+    name=${pair%%=*} address=${pair#*=}
+    if ! timeout 5 getent ahosts "$name" 2>/dev/null | grep -q "^$address "; then
+        echo "$name does not resolve to $address"
+        code=1
+    fi
 done
 exit $code

@@ -1,3 +1,3 @@
-# Copies the snapshot, which is already on this host, into the run's folder: whole and with the right sha256, or not at all.
+# Copies a snapshot that is already on this host into the run's directory. The copy appears only if its sha256 is right.
 # values: source path sha256
 {% include "host/lib/copy_snapshot.sh" %}

@@ -1,11 +1,11 @@
-# Puts etcd itself into the run's folder: from its running container, or else from its image.
+# Copies the etcd binary into the run's directory, from its running container or else from its image.
 # values: image program [full_image] [member] [brought]
 #   program      where the copy goes
 #   full_image   the image's name with registry and tag
 #   brought      not empty if the laptop has already sent PROGRAM
 {% include "host/lib/etcd_tools.sh" %}
 if [ -n "$brought" ]; then
-    chmod 700 "$program" && tool_version "$program" && exit 0
+    if chmod 700 "$program" && tool_version "$program"; then exit 0; fi
     echo "the file in --etcd is not an etcd that runs on $(uname -sm)"
     exit 1
 fi

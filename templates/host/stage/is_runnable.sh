@@ -1,4 +1,4 @@
-# Exits 0 if a temporary etcd can run here. This is asked before the member is stopped and removed.
+# Exits 0 if a temporary etcd can run here. This is checked before the member is stopped and removed.
 # values: program owner runs_as [peer_key]
 {% include "host/lib/as_etcd.sh" %}
 [ -x "$program" ] || { echo "$program is not a program"; exit 1; }

@@ -1,4 +1,4 @@
-# Exits 0 if the snapshot is the right one, and what was restored from it is whole.
+# Exits 0 if the snapshot is the right one, and the data restored from it is intact.
 # values: path sha256 state run staged [staged_wal]
 {% include "host/lib/member_files.sh" %}
 list=$state/$run/staged
@@ -8,4 +8,4 @@ list=$state/$run/staged
 (
     {% include "host/lib/same_file.sh" %}
 ) || exit 1
-cat "$staged/member/snap/db" >/dev/null # etcd reads all of it when it starts: then from memory, not in the outage
+cat "$staged/member/snap/db" >/dev/null # Warm the page cache before the outage: etcd reads the whole file at startup.

@@ -1,3 +1,3 @@
-# Exits 0 if the master's files are unpacked in the run's folder.
+# Exits 0 if the master's files have been extracted into the run's directory.
 # values: folder
 [ -d "$folder" ] || { echo "$folder does not exist"; exit 1; }

@@ -1,65 +1,81 @@
-# Restores the snapshot into STAGED/member, while the old etcd may still serve from its own folder: with the lowest
-# priority, and stopped if that etcd loses its leader meanwhile.
+# Restores the snapshot into STAGED/member while the old etcd may still be serving from its own directory. The restore runs
+# at the lowest priority, and is stopped if that etcd loses its leader.
 # values: tool snapshot [flag] [bump] staged [staged_wal] name cluster token peer_url owner
 # values: [client_url] [client_address] client_ca client_cert client_key peer_cert peer_key
-#   bump         by how many revisions the newest is raised, if at all; all before it are compacted
-#   staged_wal   where a log in a folder of its own is restored, inside that folder
-#   owner        `UID:GID MODE LABEL` of the old member folder
-#   client_url   of the etcd that serves
-#   RUN/staged   inode, birth, size, path of every restored file
-{% include "host/lib/ask_client.sh" %}
+#   bump         how much to raise the revision, if at all; all lower revisions are marked as compacted
+#   staged_wal   where a separate WAL is restored, inside the WAL directory
+#   owner        `UID:GID MODE LABEL` of the old member directory
+#   client_url   the URL of the live etcd
+#   RUN/staged   inode, birth time, size and path of every restored file
+{% include "host/lib/query_client.sh" %}
 {% include "host/lib/member_files.sh" %}
 list=$STATE/$RUN/staged wal=$staged_wal
-[ ! -e "$list" ] || exit 0
+if [ -e "$list" ]; then exit 0; fi
 umask 077
-rm -rf "$staged.part" "$staged" ${wal:+"$wal.part" "$wal.part.tmp" "$wal"} # left by an act of this run that died
-[ -z "$wal" ] || give_wal_folder "${wal%/*}" "$owner" || { echo "cannot give ${wal%/*} to $owner"; exit 1; }
+rm -rf "$staged.part" "$staged" ${wal:+"$wal.part" "$wal.part.tmp" "$wal"} # left by an interrupted attempt
+if [ -n "$wal" ]; then
+    prepare_wal_directory "${wal%/*}" "$owner" || { echo "cannot give ${wal%/*} to $owner"; exit 1; }
+fi
 
-leader() {
-    answer=$(ask_client POST /v3/maintenance/status '{}')
-    case $answer in *'"leader":"'*) answer=${answer#*'"leader":"'} && echo "${answer%%\"*}" ;; esac
+current_leader() {
+    status=$(query_client POST /v3/maintenance/status '{}')
+    case $status in
+    *'"leader":"'*)
+        status=${status#*'"leader":"'}
+        echo "${status%%\"*}"
+        ;;
+    esac
 }
 fetch_s=3
-before=
-[ -z "$client_url" ] || before=$(leader)
+leader=
+if [ -n "$client_url" ]; then leader=$(current_leader); fi
 
-quietly() { if command -v ionice >/dev/null; then exec ionice -c 3 nice -n 19 "$@"; else exec nice -n 19 "$@"; fi; }
+exec_at_low_priority() {
+    if command -v ionice >/dev/null; then exec ionice -c 3 nice -n 19 "$@"; else exec nice -n 19 "$@"; fi
+}
 set -- snapshot restore "$snapshot" --name "$name" --initial-cluster "$cluster" --initial-cluster-token "$token" \
     --initial-advertise-peer-urls "$peer_url" --data-dir "$staged.part"
-[ -z "$flag" ] || set -- "$@" "$flag"
-[ -z "$bump" ] || set -- "$@" --bump-revision "$bump" --mark-compacted
-[ -z "$wal" ] || set -- "$@" --wal-dir "$wal.part"
+if [ -n "$flag" ]; then set -- "$@" "$flag"; fi
+if [ -n "$bump" ]; then set -- "$@" --bump-revision "$bump" --mark-compacted; fi
+if [ -n "$wal" ]; then set -- "$@" --wal-dir "$wal.part"; fi
 chmod 700 "$tool"
-(ETCDCTL_API=3 quietly "$tool" "$@") & # the folder must not exist: etcd before 3.5 refuses even an empty one
-restoring=$!
+# The data directory must not exist: etcd before 3.5 refuses even an empty one.
+(ETCDCTL_API=3 exec_at_low_priority "$tool" "$@") &
+tool_pid=$!
 give_up() {
-    kill "$restoring" 2>/dev/null
-    wait "$restoring"
+    kill "$tool_pid" 2>/dev/null
+    wait "$tool_pid"
     rm -rf "$staged.part" ${wal:+"$wal.part" "$wal.part.tmp"}
     echo "$1"
     exit 1
 }
 trap 'give_up "stopped from outside"' TERM
 missed=0
-while [ -n "$before" ] && kill -0 "$restoring" 2>/dev/null; do
+while [ -n "$leader" ] && kill -0 "$tool_pid" 2>/dev/null; do
     sleep 1
-    if [ "$(leader)" = "$before" ]; then missed=0; else missed=$((missed + 1)); fi
+    if [ "$(current_leader)" = "$leader" ]; then missed=0; else missed=$((missed + 1)); fi
     [ "$missed" -lt 3 ] || give_up "stopped: the live etcd has lost its leader meanwhile, and needs the machine for itself"
 done
-wait "$restoring" || give_up "etcd's tool could not restore the snapshot"
+wait "$tool_pid" || give_up "etcd's tool could not restore the snapshot"
 
 member=$staged.part/member
-logs=${wal:+$wal.part}
-logs=${logs:-$member/wal}
-for found in "$member/snap/db" "$logs"/*.wal; do
-    [ -s "$found" ] || give_up "the tool has left no $found"
+if [ -n "$wal" ]; then restored_wal=$wal.part; else restored_wal=$member/wal; fi
+for file in "$member/snap/db" "$restored_wal"/*.wal; do
+    [ -s "$file" ] || give_up "the tool has left no $file"
 done
-set -f # a label is no pattern
+set -f # The label is `?` if there is none.
 set -- $owner
 set +f
-chown -R "$1" "$member" ${wal:+"$wal.part"} && chmod "$2" "$member" ${wal:+"$wal.part"} || give_up "cannot give the folder to $1"
-case ${3:-?} in '?') ;; *) chcon -R "$3" "$member" ${wal:+"$wal.part"} || give_up "cannot label the folder $3" ;; esac
+user=$1 mode=$2 label=${3:-?}
+chown -R "$user" "$member" ${wal:+"$wal.part"} || give_up "cannot give the folder to $user"
+chmod "$mode" "$member" ${wal:+"$wal.part"} || give_up "cannot give the folder to $user"
+if [ "$label" != '?' ]; then
+    chcon -R "$label" "$member" ${wal:+"$wal.part"} || give_up "cannot label the folder $label"
+fi
 find "$staged.part" ${wal:+"$wal.part"} -exec sync {} + || give_up "what was restored cannot be written to the disk"
-mv "$staged.part" "$staged" && sync "${staged%/*}" || exit 1
-[ -z "$wal" ] || { mv "$wal.part" "$wal" && sync "${wal%/*}"; } || exit 1
-list_restored "$staged/member" "$wal" >"$list.part" && sync "$list.part" && mv "$list.part" "$list" && sync "$STATE/$RUN"
+for directory in "$staged" ${wal:+"$wal"}; do
+    mv "$directory.part" "$directory" || exit 1
+    sync "${directory%/*}" || exit 1
+done
+list_restored "$staged/member" "$wal" >"$list.part" || exit
+sync "$list.part" && mv "$list.part" "$list" && sync "$STATE/$RUN"

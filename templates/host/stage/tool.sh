@@ -1,8 +1,8 @@
-# Copies etcd's restore tool into the run's folder.
+# Copies etcd's restore tool into the run's directory.
 # values: place path [version] [member] copy [full_image]
 #   place     host, running (in the container of the etcd that has MEMBER open) or image
-#   path      the program's path there, or the image
-#   version   which it must have
+#   path      the tool's path there, or the name of the image
+#   version   the version that the tool must have
 names="etcdutl etcdctl" option=--etcdutl
 {% include "host/lib/etcd_tools.sh" %}
 {% include "host/lib/copy_program.sh" %}

@@ -1,7 +1,8 @@
-# Unpacks the master's files in the run's folder, with their owners, modes and labels.
+# Extracts the master's files into the run's directory, with their owners, modes and labels.
 # values: archive folder
-rm -rf "$folder.part" "$folder" && mkdir -m 700 "$folder.part" || exit 1
-label=
-[ ! -e /sys/fs/selinux/enforce ] || label=--selinux
-tar --extract --file="$archive" --directory="$folder.part" --preserve-permissions --same-owner $label &&
-    mv "$folder.part" "$folder" && sync "$STATE/$RUN"
+rm -rf "$folder.part" "$folder" || exit 1
+mkdir -m 700 "$folder.part" || exit 1
+selinux_option=
+if [ -e /sys/fs/selinux/enforce ]; then selinux_option=--selinux; fi
+tar --extract --file="$archive" --directory="$folder.part" --preserve-permissions --same-owner $selinux_option || exit
+mv "$folder.part" "$folder" && sync "$STATE/$RUN"

@@ -1,10 +1,10 @@
-# Waits until the member answers on its peer port. Members that check one another at their start wait for those that start
-# at the same time.
+# Waits until the member responds on its peer port. Members that check each other at startup would otherwise wait for
+# those that start at the same time.
 # values: peer_url peer_address peer_ca peer_cert peer_key
-{% include "host/lib/ask_peer.sh" %}
-left=60
-until [ -n "$(ask_peer /members)" ] || [ "$left" -le 0 ]; do
-    left=$((left - 1))
+{% include "host/lib/query_peer.sh" %}
+tries_left=60
+until [ -n "$(query_peer /members)" ] || [ "$tries_left" -le 0 ]; do
+    tries_left=$((tries_left - 1))
     sleep 0.3
 done
-[ "$left" -gt 0 ] || echo "no answer yet: the next master starts meanwhile"
+[ "$tries_left" -gt 0 ] || echo "no answer yet: the next master starts meanwhile"

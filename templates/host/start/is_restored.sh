@@ -1,40 +1,48 @@
-# What one member says about itself on its peer port, and what is on its disk. Changes nothing.
+# Reports one member's state from its peer port, and the files on its disk. Changes nothing.
 # values: state run data member [wal] revision starts
 # values: [client_url] [client_address] peer_url peer_address peer_ca peer_cert peer_key client_ca client_cert client_key
-#   wal          a log in a folder of its own
-#   starts       the folder of the step that starts the member
-#   client_url   empty if the health is not asked for: the first members to come up have no quorum yet
+#   wal          the separate WAL directory, if any
+#   starts       the directory of the step that starts the member
+#   client_url   empty to skip the health check, because the first members to start have no quorum yet
 {% include "host/lib/facts.sh" %}
 {% include "host/lib/hashkv.sh" %}
-{% include "host/lib/ask_client.sh" %}
+{% include "host/lib/query_client.sh" %}
 {% include "host/lib/member_files.sh" %}
-{% include "host/lib/last_words.sh" %}
-# Once it is started, wait here for its first answer: a new login every few moments would cost the host more.
-give_up=0
-[ ! -e "$starts" ] || give_up=$(($(date +%s) + 5))
-until at=$(hashkv "$revision"); [ -n "$at" ] || [ "$(date +%s)" -ge "$give_up" ]; do sleep 0.3; done
-now=$at
-printf %s "$at" | fact hashkv
-case $at in
-'' | *'"hash":'*) ;; # not asked twice: a hash costs the member a second or more for each GB
+{% include "host/lib/fatal_log_line.sh" %}
+# Once the member has been started, wait here for its first response: repeated logins would cost the host more.
+deadline=0
+if [ -e "$starts" ]; then deadline=$(($(date +%s) + 5)); fi
+response=$(hashkv "$revision")
+while [ -z "$response" ] && [ "$(date +%s)" -lt "$deadline" ]; do
+    sleep 0.3
+    response=$(hashkv "$revision")
+done
+latest=$response
+printf %s "$response" | fact hashkv
+case $response in
+'' | *'"hash":'*) ;; # Do not hash twice: it costs the member a second or more per GB.
 *)
-    # etcd also refuses the compacted revision itself, as on a quiet cluster; 0 means the newest.
-    now=$(hashkv 0)
-    hashkv_round "$now"
+    # etcd also refuses the compacted revision itself, which happens on a quiet cluster. Revision 0 means the newest.
+    latest=$(hashkv 0)
+    hashkv_round "$latest"
     ;;
 esac
-printf %s "$now" | fact hashkv_now
-if [ -n "$at" ]; then
-    # The health comes first: until a quorum answers, the list of members may be incomplete.
-    [ -z "$client_url" ] || (fetch_s=2 && ask_health) | fact health # silent for several seconds without one
-    ask_peer /members | fact members
-elif [ "$give_up" != 0 ]; then
-    last_words etcd "$starts" | fact last_words
+printf %s "$latest" | fact hashkv_now
+if [ -n "$response" ]; then
+    # Health comes first: until there is a quorum, the member list may be incomplete.
+    if [ -n "$client_url" ]; then
+        (fetch_s=2 && query_health) | fact health # Without a quorum the member hangs for several seconds.
+    fi
+    query_peer /members | fact members
+elif [ "$deadline" != 0 ]; then
+    fatal_log_line etcd "$starts" | fact last_words
 fi
 {
     stat_files '%d %i %W %s %n' "$member"
-    [ -z "$wal" ] || stat_wal '%d %i %W %s wal/%n' "$wal" # not what is below: the old log is kept there
+    if [ -n "$wal" ]; then stat_wal '%d %i %W %s wal/%n' "$wal"; fi # This skips the old WAL in its subdirectory.
 } 2>/dev/null | fact files
 fact kept <"$state/$run/kept"
-[ ! -e "$state/$run/witnessed" ] || fact witnessed <"$state/$run/witnessed"
-for name in restore.db command; do [ ! -e "$data/$name" ] || echo "$name"; done | fact armed
+if [ -e "$state/$run/witnessed" ]; then fact witnessed <"$state/$run/witnessed"; fi
+for name in restore.db command; do
+    if [ -e "$data/$name" ]; then echo "$name"; fi
+done | fact armed

@@ -1,20 +1,24 @@
-# Lets a member vote that has joined as a learner. etcd promotes it once it has the others' data.
+# Promotes a learner to a voting member. etcd allows that once the learner has caught up.
 # values: peer_url client_url client_address client_ca client_cert client_key peer_cert peer_key member
-#   peer_url      of the learner
-#   client_url    and what follows: of this host's member, which is asked; MEMBER is its folder
+#   peer_url      the learner's peer URL
+#   client_url    with the values after it: this host's member, which receives the requests
 {% include "host/lib/act.sh" %}
 {% include "host/lib/member_list.sh" %}
-promote() {
-    if [ -z "$etcdctl" ]; then gateway promote "{\"ID\":\"$1\"}"; else by_etcdctl member promote "$(printf %x "$1")"; fi
+promote() { # ID
+    if [ -z "$etcdctl" ]; then
+        gateway promote "{\"ID\":\"$1\"}"
+    else
+        run_etcdctl member promote "$(printf %x "$1")"
+    fi
 }
-until=$(($(date +%s) + 540)) said= # a minute before the step is ended
+deadline=$(($(date +%s) + 540)) # a minute before the step times out
 while :; do
     listed=$(members_json | grep -F "\"$peer_url\"")
     case $listed in
-    *'"isLearner":true'*) said=$(promote "$(echo "$listed" | ids)") ;;
+    *'"isLearner":true'*) response=$(promote "$(echo "$listed" | member_ids)") ;;
     ?*) exit 0 ;;
-    *) said="the member at $client_url does not list $peer_url" ;;
+    *) response="the member at $client_url does not list $peer_url" ;;
     esac
-    [ "$(date +%s)" -lt "$until" ] || { echo "not promoted: $said"; exit 1; }
+    [ "$(date +%s)" -lt "$deadline" ] || { echo "not promoted: $response"; exit 1; }
     sleep 1
 done

@@ -1,29 +1,32 @@
-# Starts the services, and leaves a witness.
+# Starts the services, and a background process that records the member's first HashKV.
 # values: revision peer_url peer_address peer_ca peer_cert peer_key command...
-#   revision        the restored one: the snapshot's, or that with the bump
-#   RUN/witnessed   the member's first answer with its HashKV at that revision. Once the API servers compact, nobody can
-#                   ask for it any more: a laptop that comes later finds it here.
+#   revision        the restored revision: the snapshot's, plus the bump if there is one
+#   RUN/witnessed   the member's first response with its HashKV at that revision. Once the API servers compact, the hash
+#                   cannot be queried any more, so a laptop that connects later reads it here.
 {% include "host/lib/hashkv.sh" %}
 "$@" || exit 1
 
-witness() { # ends with that answer, or when it can no longer be had, or after ten minutes
-    left=570 # five times a second for a minute: an API server that comes up with etcd writes and compacts soon
-    until [ "$left" = 0 ]; do
-        answer=$(hashkv "$revision" | tail -n 1)
-        case $answer in
-        *'"hash":'*) break ;;
-        *compacted*) # etcd says so for the compacted revision itself, too; 0 means the newest, perhaps the same
-            answer=$(hashkv 0 | tail -n 1)
-            case $answer in
-            *"\"revision\":$revision"[,\}]*) break ;;
+save_response() {
+    printf '%s\n' "$response" >"$witnessed.part" && sync "$witnessed.part" && mv "$witnessed.part" "$witnessed"
+}
+record_first_hash() { # Gives up when the revision has been compacted, or after ten minutes.
+    tries_left=570
+    while [ "$tries_left" -gt 0 ]; do
+        response=$(hashkv "$revision" | tail -n 1)
+        case $response in
+        *'"hash":'*) save_response; return ;;
+        *compacted*) # etcd also reports this for the compacted revision itself, which may still be the newest (0).
+            response=$(hashkv 0 | tail -n 1)
+            case $response in
+            *"\"revision\":$revision"[,\}]*) save_response; return ;;
             *'"hash":'*) return ;; # a later revision
             esac
             ;;
         esac
-        left=$((left - 1))
-        if [ "$left" -gt 270 ]; then sleep 0.2; else sleep 2; fi
+        tries_left=$((tries_left - 1))
+        # Poll quickly for the first minute: an API server that starts together with etcd soon writes and compacts.
+        if [ "$tries_left" -gt 270 ]; then sleep 0.2; else sleep 2; fi
     done
-    [ "$left" = 0 ] || { printf '%s\n' "$answer" >"$seen.part" && sync "$seen.part" && mv "$seen.part" "$seen"; }
 }
-seen=$STATE/$RUN/witnessed
-[ -e "$seen" ] || witness </dev/null >/dev/null 2>&1 &
+witnessed=$STATE/$RUN/witnessed
+[ -e "$witnessed" ] || record_first_hash </dev/null >/dev/null 2>&1 &

@@ -1,15 +1,18 @@
 # Exits 0 if every unit is held down.
 # values: state run folder units...
 {% include "host/lib/unit_object.sh" %}
-is_in_force() { # UNIT: whether systemd has read the drop-in, and no later one empties its condition
+is_in_force() { # UNIT: succeeds if systemd has read the drop-in, and no later drop-in resets its condition.
     unit_object "$1" || return 0
-    known=$(busctl get-property $manager "$object" $manager.Unit LoadState Conditions 2>/dev/null)
-    case $known in
+    properties=$(busctl get-property $manager "$object" $manager.Unit LoadState Conditions 2>/dev/null)
+    case $properties in
     *'"loaded"'*"\"ConditionPathExists\" false true \"$state/hold\""*) ;;
     *'"loaded"'*) return 1 ;;
     esac
 }
 [ "$(cat "$state/hold" 2>/dev/null)" = "$run" ] || { echo "the hold file is gone"; exit 1; }
 for unit; do
-    [ -e "$folder/$unit.d/50-orchestrator-hold.conf" ] && is_in_force "$unit" || { echo "$unit is not held"; exit 1; }
+    if [ ! -e "$folder/$unit.d/50-orchestrator-hold.conf" ] || ! is_in_force "$unit"; then
+        echo "$unit is not held"
+        exit 1
+    fi
 done

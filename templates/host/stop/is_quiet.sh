@@ -1,10 +1,10 @@
-# Exits 0 if no API server, controller-manager and scheduler is alive on this host, or the run has started it since.
+# Exits 0 if no API server, controller-manager or scheduler is alive on this host, or if the run has since restarted them.
 # values: sockets [lifts]
 #   sockets   a pattern for /proc/net/tcp: ADDRESS:PORT|ADDRESS:PORT, in hex
-#   lifts     the folder of the step that lifts the hold; empty if it does not count
-# A closed port proves little: an API server closes it first, and lives on for up to a minute with its old cache.
-{% include "host/lib/lifted.sh" %}
-{% include "host/lib/quiet.sh" %}
+#   lifts     the directory of the step that lifts the hold; empty to ignore that step
+# A closed port proves little: an API server closes its port first, and lives on for up to a minute with its old cache.
+{% include "host/lib/exit_if_lifted.sh" %}
+{% include "host/lib/control_plane_stopped.sh" %}
 code=0
-quiet
+check_control_plane_stopped
 exit $code

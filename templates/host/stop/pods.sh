@@ -1,4 +1,4 @@
-# Moves the manifests of API server, controller-manager and scheduler out of kubelet's sight, so that they end.
+# Moves the manifests of the API server, controller-manager and scheduler away, so that kubelet stops them.
 # values: manifests aside files...
-#   aside   where they go: a folder beside kubelet's own
-{% include "host/lib/withdraw.sh" %}
+#   aside   the destination, a directory next to kubelet's manifest directory
+{% include "host/lib/move_manifests_aside.sh" %}

@@ -1,11 +1,13 @@
-# Waits until no API server, controller-manager and scheduler is alive on this host, and ends those that hang.
+# Waits until no API server, controller-manager or scheduler is alive on this host, and kills those that hang.
 # values: seconds [ender] [port]
-#   seconds   until a second SIGTERM; as long after that SIGKILL; 0: SIGKILL at once
-#   ender     the unit that sends the first SIGTERM; empty if that is systemd itself
-#   port      the API server's
-# An API server that has lost its etcd, or has open watches, hangs in its graceful end for up to a minute. A second SIGTERM
-# ends it at once (k8s.io/apiserver, pkg/server/signal.go). None of the three has anything to lose.
-{% include "host/lib/end_processes.sh" %}
-end_processes control_plane "$port"
-# A program of another name is found only through its runtime, which may have been too slow. The open port gives it away.
-if [ -n "$port" ] && listens "$port" && [ -n "$(containers kube-apiserver 30)" ]; then end_processes control_plane "$port"; fi
+#   seconds   the delay before the second SIGTERM, and from then until SIGKILL; 0 sends SIGKILL at once
+#   ender     the unit that sends the first SIGTERM; empty if systemd itself does
+#   port      the API server's port
+# An API server that has lost its etcd, or has open watches, hangs in its graceful shutdown for up to a minute. A second
+# SIGTERM makes it exit at once (k8s.io/apiserver, pkg/server/signal.go). None of the three components has data to lose.
+{% include "host/lib/stop_processes.sh" %}
+stop_processes control_plane "$port"
+# A renamed binary is found only through the container runtime, which may have timed out. An open port reveals that case.
+if [ -n "$port" ] && is_listening "$port" && [ -n "$(container_pids kube-apiserver 30)" ]; then
+    stop_processes control_plane "$port"
+fi

@@ -1,25 +1,28 @@
-# Reads a Node and its Lease from etcd, where the API server stores them. If etcd yields no readable object, for whatever
-# reason, or this host has no member, this host's API server is asked.
+# Reads a Node and its Lease directly from etcd. If etcd returns no readable object for any reason, or this host has no
+# member, queries this host's API server instead.
 # values: node prefix [client_url] [client_address] [client_ca] [client_cert] [client_key] [peer_cert] [peer_key]
 # values: [port] [private] [kubeconfig] addresses...
 {% include "host/lib/facts.sh" %}
-{% include "host/lib/ask_client.sh" %}
+{% include "host/lib/query_client.sh" %}
 {% include "host/lib/readyz.sh" %}
 {% include "host/lib/api_client.sh" %}
-missing=
-object() { # KEY: sets `answer` to etcd's for that key below PREFIX
-    name=$(printf '%s/%s' "$prefix" "$1" | base64 | tr -d '\n')
-    answer=
-    [ -z "$client_url" ] || answer=$(ask_client POST /v3/kv/range "{\"key\":\"$name\"}")
-    case $answer in
-    *'"value":"azhzOmVuYz'*) missing=yes ;; # `k8s:enc:` in base64
+needs_api=no
+read_key() { # KEY: sets `response` to etcd's response for that key below PREFIX.
+    encoded=$(printf '%s/%s' "$prefix" "$1" | base64 | tr -d '\n')
+    response=
+    if [ -n "$client_url" ]; then response=$(query_client POST /v3/kv/range "{\"key\":\"$encoded\"}"); fi
+    case $response in
+    *'"value":"azhzOmVuYz'*) needs_api=yes ;; # The value is encrypted: this is `k8s:enc:` in base64.
     *'"value":"'*) ;;
-    *) missing=yes ;;
+    *) needs_api=yes ;;
     esac
 }
-object "leases/kube-node-lease/$node" && printf '%s\n' "$answer" | fact leases
-object "minions/$node" && printf '%s\n' "$answer" | fact minions
-[ -n "$missing" ] && log_in "$private" || exit 0
+read_key "leases/kube-node-lease/$node"
+printf '%s\n' "$response" | fact leases
+read_key "minions/$node"
+printf '%s\n' "$response" | fact minions
+[ "$needs_api" = yes ] || exit 0
+log_in "$private" || exit 0
 find_api "$port" "$@"
-ask_for /apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases "$node" | fact served_lease
-ask_for /api/v1/nodes "$node" | fact served_node
+list_by_name /apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases "$node" | fact served_lease
+list_by_name /api/v1/nodes "$node" | fact served_node

@@ -1,29 +1,39 @@
-# Exits 0 if the host, or its kubelet, started after that step began there; prints when, in seconds since 1970 by this
-# host's clock.
+# Exits 0 if the host or its kubelet has started since the restart step began. Prints that start time, in seconds since 1970
+# by this host's clock.
 # values: restarts how kubelet
-#   restarts   the folder of the step that restarts the worker
+#   restarts   the directory of the step that restarts the worker
 #   how        reboot, services or pods
 {% include "host/lib/pods.sh" %}
-ticks() { # PID: when the process started, in clock ticks since the boot
-    stat=$(cat "/proc/$1/stat" 2>/dev/null) && set -- ${stat##*) } && echo "${20}"
+start_ticks() { # PID: prints when the process started, in clock ticks since boot.
+    stat=$(cat "/proc/$1/stat" 2>/dev/null) || return 1
+    set -- ${stat##*) }
+    echo "${20}"
 }
 boot= began=
 for started in "$restarts"/*/started; do
-    [ -e "$started" ] && read -r boot _ began _ <"$started"
+    if [ -e "$started" ]; then read -r boot _ began _ <"$started"; fi
 done
 [ -n "$began" ] || { echo "not restarted yet"; exit 1; }
-same_boot=$([ "$boot" != "$(cat /proc/sys/kernel/random/boot_id)" ] || echo yes)
+is_after_step() { # TICKS
+    [ "$boot" != "$(cat /proc/sys/kernel/random/boot_id)" ] || [ "$1" -gt "$began" ]
+}
 if [ "$how" = reboot ]; then
-    since=$(ticks 1)
-    # A container's boot id is its machine's: there only the age of its first process shows a reboot.
-    [ "$same_boot" != yes ] || [ "$since" -gt "$began" ] || { echo "not rebooted yet"; exit 1; }
+    # A container shares its machine's boot id, so only the start time of its first process reveals a reboot.
+    since=$(start_ticks 1)
+    is_after_step "$since" || { echo "not rebooted yet"; exit 1; }
 else
     pid=$(systemctl show --property=MainPID -- "$kubelet")
-    since=$(ticks "${pid#*=}") || { echo "$kubelet is not back yet"; exit 1; }
-    [ "$same_boot" != yes ] || [ "$since" -gt "$began" ] || { echo "$kubelet is not back yet"; exit 1; }
+    if ! since=$(start_ticks "${pid#*=}") || ! is_after_step "$since"; then
+        echo "$kubelet is not back yet"
+        exit 1
+    fi
 fi
 if [ "$how" = pods ]; then
-    old=$(older_than "$(began_at "$restarts"/*/started | head -n 1)" | while read -r _ _ pod _; do name_of "$pod"; done)
-    [ -z "$old" ] || { echo "$old" | while read -r name; do echo "$name is not restarted yet"; done; exit 1; }
+    first_attempt=$(began_at "$restarts"/*/started | head -n 1)
+    old_pods=$(containers_older_than "$first_attempt" | while read -r _ _ pod _; do pod_name "$pod"; done)
+    if [ -n "$old_pods" ]; then
+        echo "$old_pods" | while read -r name; do echo "$name is not restarted yet"; done
+        exit 1
+    fi
 fi
-grep '^btime ' /proc/stat | { read -r _ boot_s; echo $((boot_s + since / 100)); } # 100 ticks a second on Linux
+grep '^btime ' /proc/stat | { read -r _ boot_s; echo $((boot_s + since / 100)); } # Linux has 100 ticks a second.

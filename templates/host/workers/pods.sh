@@ -1,4 +1,4 @@
-# Ends the containers of pods that have outlived a restore on this master; kubelet starts them anew.
+# Stops the pod containers that have survived a restore on this master, so that kubelet restarts them.
 # values:
-{% include "host/lib/end_pods.sh" %}
-end_older_than "$(restored_at "$STATE")"
+{% include "host/lib/stop_containers.sh" %}
+stop_containers_older_than "$(restored_at "$STATE")"

@@ -20,6 +20,6 @@ MEMBERS = {
 def test_only_a_member_that_is_up_has_refused(host: FakeHost, member: str) -> None:
     silent, expected = MEMBERS[member]
     _include, _, functions = (ROOT / "templates/host/lib/hashkv.sh").read_text().partition("\n")
-    script = f"ask_peer() {{ {silent}; echo '{ANSWER}'; }}\n{functions}\nhashkv 7"
+    script = f"query_peer() {{ {silent}; echo '{ANSWER}'; }}\n{functions}\nhashkv 7"
     said = subprocess.run((*host.shell, "-c", script), cwd=host.root, capture_output=True, text=True, check=True)
     assert said.stdout.endswith(expected)

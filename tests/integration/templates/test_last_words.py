@@ -10,7 +10,7 @@ import pytest
 
 from tests.integration.templates.host import WITHOUT_APPLETS, FakeHost
 
-LIBRARY = (Path(__file__).parents[3] / "templates/host/lib/last_words.sh").read_text()
+LIBRARY = (Path(__file__).parents[3] / "templates/host/lib/fatal_log_line.sh").read_text()
 FATAL = '2026-12-18T18:43:54Z stderr F {"level":"fatal","msg":"discovery failed"}'
 FAILED = '2026-12-18T18:43:54Z stderr F E1218 18:43:54.7 1 run.go:72] "command failed" err="no such file"'
 
@@ -18,7 +18,7 @@ FAILED = '2026-12-18T18:43:54Z stderr F E1218 18:43:54.7 1 run.go:72] "command f
 def last_words(host: FakeHost, part: str = "etcd") -> str:
     """What a host says whose folder /var/log/pods is in its root."""
     text = LIBRARY.replace("/var/log/pods", str(host.root / "pods"))
-    argv = [*host.shell, "-c", f'{text}\nlast_words {part} "{host.root}/started"']
+    argv = [*host.shell, "-c", f'{text}\nfatal_log_line {part} "{host.root}/started"']
     environment = {"PATH": f"{host.programs}:{os.environ['PATH']}"}
     return subprocess.run(argv, capture_output=True, text=True, check=True, env=environment).stdout
 

@@ -264,6 +264,6 @@ def test_its_disk_is_looked_at_even_where_it_is_gone(way: Way) -> None:
 
 def test_others_get_through_new_folders_above_the_log(host: FakeHost) -> None:
     wal = host.root / "disk/etcd/wal"
-    text = f'{read_templates()["host/lib/wal.sh"]}\numask 077; give_wal_folder "$1" "$(id -u):$(id -g) 700 ?"'
+    text = f'{read_templates()["host/lib/wal.sh"]}\numask 077; prepare_wal_directory "$1" "$(id -u):$(id -g) 700 ?"'
     subprocess.run((*host.shell, "-c", text, "sh", str(wal)), check=True)
     assert [path.stat().st_mode & 0o777 for path in (wal.parent, wal)] == [0o755, 0o700]

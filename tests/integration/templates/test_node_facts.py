@@ -19,7 +19,7 @@ def hung(host: FakeHost, docker: str, *, active: bool = True) -> str:
     environment = {"PATH": f"{host.programs}:{os.environ['PATH']}"}
     with socket.socket(socket.AF_UNIX) as listener:
         listener.bind(f"{host.root}/sock")
-        argv = (*host.shell, "-c", f'{text}\nhangs docker "{host.root}/sock" docker info')
+        argv = (*host.shell, "-c", f'{text}\nprint_if_hung docker "{host.root}/sock" docker info')
         return subprocess.run(argv, capture_output=True, text=True, check=True, env=environment, timeout=60).stdout
 
 

@@ -21,7 +21,7 @@ KNOWN = {
 @pytest.mark.parametrize("version", KNOWN)
 def test_a_unit_starts_once_whatever_systemd_knows(host: FakeHost, version: int) -> None:
     host.program("systemd-run", f'{KNOWN[version]}\necho "$*"')
-    text = "\n".join((TEXTS["host/lib/forget.sh"], TEXTS["host.sh"], "in_unit orchestrator-x sh /act 'a b'"))
+    text = "\n".join((TEXTS["host/lib/forget.sh"], TEXTS["host.sh"], "run_in_unit orchestrator-x sh /act 'a b'"))
     environment = {"PATH": f"{host.programs}:/usr/bin:/bin"}
     ended = subprocess.run([*host.shell, "-c", text], capture_output=True, text=True, env=environment, check=True)
     common = "--quiet --property=KillMode=process --unit=orchestrator-x sh /act a b\n"

@@ -22,7 +22,7 @@ CONTENT = b"".join(b"line %d of a file\n" % number for number in range(50_000))
 LINE = "ssh-ed25519 AAAA"
 TEXTS = read_templates()
 LOGIN = pwd.getpwuid(os.getuid()).pw_name
-PREPARED = "pipe=$folder/pipe && let_in"
+PREPARED = "pipe=$folder/pipe && authorize_key"
 
 
 def run(host: FakeHost, function: str, stdin: bytes = b"", **values: object) -> subprocess.CompletedProcess[bytes]:
@@ -81,7 +81,7 @@ def test_a_giver_without_end_fills_no_disk(host: FakeHost, packing: str) -> None
 def test_a_taker_without_end_fills_no_memory(host: FakeHost) -> None:
     host.program("ssh", 'case $* in *-G*) exit ;; esac; head -c 5000000 /dev/zero | tr "\\0" x >&2; exit 255')
     values = {"PATH": f"{host.programs}:{os.environ['PATH']}", "as": 'shift; exec "$@"', "port": 22, "login": "ops"}
-    done = run(host, "handed_on true", b"", **values)
+    done = run(host, "forward true", b"", **values)
     assert done.stdout.startswith(b"gave 255 xxx") and len(done.stdout) < 5000
 
 
@@ -140,7 +140,7 @@ def test_the_line_comes_and_goes_and_no_other_byte_changes(host: FakeHost, befor
     assert [line.encode() for line in others] == (before or b"").splitlines()
     assert added.startswith('restrict,expiry-time="2') and f"{LINE} orchestrator-{host.run}" in added
     assert (host.folder / "relay.keys").read_text() == f"{LOGIN} {keys}\n"
-    assert run(host, 'forget "$state" "$run"').returncode == 0
+    assert run(host, 'clean_up_relay "$state" "$run"').returncode == 0
     if before is None:
         assert not keys.parent.exists()
     else:
@@ -155,7 +155,7 @@ def test_a_copy_that_a_power_cut_has_left_is_deleted(host: FakeHost) -> None:
     for name in ("", f".kr-{host.run}", f".kr-{host.run}.1-a1b2-0", ".kr-other"):
         Path(f"{keys}{name}").write_text("ssh-rsa BBBB me\n")
     (host.folder / "relay.keys").write_text(f"{LOGIN} {keys}\n")
-    assert run(host, 'forget "$state" "$run"').returncode == 0
+    assert run(host, 'clean_up_relay "$state" "$run"').returncode == 0
     assert {path.name for path in keys.parent.iterdir()} == {"authorized_keys", "authorized_keys.kr-other"}
 
 
@@ -174,19 +174,19 @@ def test_a_full_disk_costs_no_key(host: FakeHost, program: str) -> None:
     half = f'case "$*" in *authorized_keys*) {real} "$@" | head -c 700; exit 2 ;; esac; exec {real} "$@"'
     host.program(program, half)
     path = f"PATH={host.programs}:$PATH; "
-    run(host, path + 'forget "$state" "$run"')
+    run(host, path + 'clean_up_relay "$state" "$run"')
     assert keys.read_text() in (with_ours, before)
     run(host, path + f'rm -rf "$folder"; {PREPARED}', line=LINE)
     assert keys.read_text().startswith(before)
     (host.programs / program).unlink()
-    assert run(host, 'forget "$state" "$run"').returncode == 0
+    assert run(host, 'clean_up_relay "$state" "$run"').returncode == 0
     assert keys.read_text() == before
 
 
 def test_a_late_end_of_an_older_try_deletes_no_newer_pipe(host: FakeHost) -> None:
     """In one folder for both, the older try removed it between the newer one's mkdir and mkfifo."""
     folders = [host.folder / f"relay.1-a1b2-{number}" for number in range(2)]
-    older, newer = (run(host, 'begin; echo "${pipe%/*}"', folder=folder).stdout for folder in folders)
+    older, newer = (run(host, 'start_transfer; echo "${pipe%/*}"', folder=folder).stdout for folder in folders)
     assert older and newer and older != newer
 
 
@@ -203,7 +203,7 @@ def test_root_follows_no_link_in_a_users_folder(host: FakeHost) -> None:
             shutil.chown(path, user)
         Path(f"{keys}.kr-{host.run}").symlink_to(victim)
         run(host, PREPARED, line=LINE, user=user, keys=keys)
-        run(host, 'forget "$state" "$run"')
+        run(host, 'clean_up_relay "$state" "$run"')
     assert victim.read_text() == "root ALL\n"
     assert victim.owner() == LOGIN
 
@@ -215,7 +215,7 @@ def test_a_link_stays_a_link(host: FakeHost) -> None:
     keys.symlink_to(real)
     run(host, PREPARED, line=LINE)
     assert keys.is_symlink() and LINE in real.read_text()
-    run(host, 'forget "$state" "$run"')
+    run(host, 'clean_up_relay "$state" "$run"')
     assert keys.is_symlink() and real.read_text() == "ssh-rsa BBBB me\n"
 
 
@@ -229,14 +229,14 @@ def test_a_key_never_leaves_its_host(host: FakeHost) -> None:
 
 
 def test_a_second_signal_does_not_cut_its_leaving_off(host: FakeHost) -> None:
-    done = run(host, "begin; stop_receiver() { kill -TERM $$; kill -PIPE $$; sleep 0.1; }; kill -TERM $$")
+    done = run(host, "start_transfer; stop_receiver() { kill -TERM $$; kill -PIPE $$; sleep 0.1; }; kill -TERM $$")
     assert done.returncode == 1
     assert left(host) == {"attempt", "snapshot.db.part.1"}
 
 
 def test_the_key_of_a_chain_under_way_goes_with_its_shell(host: FakeHost) -> None:
     run(host, "relay_key", pinned="taker ssh-ed25519 CCCC")
-    assert run(host, "begin; forget_key; ls $folder").stdout.decode().split() == [
+    assert run(host, "start_transfer; forget_key; ls $folder").stdout.decode().split() == [
         "key",
         "key.pub",
         "known_hosts",

@@ -1,6 +1,6 @@
-# last_words PART FOLDER: why a part of the control plane has ended since the step with that folder began, as its own log
-# says: of a pod, of Docker's container, or of a unit.
-last_words() {
+# fatal_log_line COMPONENT STEP_DIRECTORY: prints the last fatal error that a control plane component has logged since that
+# step started, whether it runs as a pod, a Docker container or a unit.
+fatal_log_line() {
     [ -e "$2" ] || return 0
     since=$(stat -c %Y "$2")
     {
