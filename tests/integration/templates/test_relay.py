@@ -80,8 +80,8 @@ def test_a_giver_without_end_fills_no_disk(host: FakeHost, packing: str) -> None
 
 def test_a_taker_without_end_fills_no_memory(host: FakeHost) -> None:
     host.program("ssh", 'case $* in *-G*) exit ;; esac; head -c 5000000 /dev/zero | tr "\\0" x >&2; exit 255')
-    values = {"PATH": f"{host.programs}:{os.environ['PATH']}", "as": 'shift; exec "$@"', "port": 22, "login": "ops"}
-    done = run(host, "forward true", b"", **values)
+    values = {"PATH": f"{host.programs}:{os.environ['PATH']}", "port": 22, "login": "ops"}
+    done = run(host, "forward true", b"", record_and_exec='shift; exec "$@"', **values)
     assert done.stdout.startswith(b"gave 255 xxx") and len(done.stdout) < 5000
 
 
