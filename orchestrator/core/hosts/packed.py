@@ -1,4 +1,4 @@
-"""Decompress output that a host has compressed for a slow connection (templates/host/lib/squeeze.sh)."""
+"""Decompress output that a host has compressed for a slow connection (templates/host/lib/maybe_gzip.sh)."""
 
 from __future__ import annotations
 
