@@ -1,4 +1,4 @@
-"""`python -m orchestrator`."""
+"""Entry point for `python -m orchestrator`."""
 
 from orchestrator.cli.main import main
 

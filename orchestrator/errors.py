@@ -1,15 +1,15 @@
-"""Every way in which a command can fail, with its exit code. Imports nothing of ours.
+"""The errors that a command can fail with, and their exit codes. This module imports nothing from the package.
 
 OrchestratorError                      1   failed, nothing changed on any host
-├── RefusedError                       3   a check refuses
-├── UnreachableError                   4   a host does not answer, or its host key changed
+├── RefusedError                       3   a check blocked the command
+├── UnreachableError                   4   a host does not respond, or its host key changed
 ├── NotConfirmedError                  5   not confirmed; plan stale or already used
 ├── HaltedError                       10   partly applied; `resume` continues
 ├── LockedError                       11   another run holds the cluster, or this one was fenced
 ├── LoginError                        12   login or sudo refused
 ├── UnprovenError                     20   applied, but not proven
 ├── UsageError                        64   flags, inventory, missing file
-└── InterruptedRunError    129, 130, 143   a signal ended the command
+└── InterruptedRunError    129, 130, 143   a signal interrupted the command
 """
 
 from __future__ import annotations
@@ -22,45 +22,55 @@ from typing import Literal
 
 @dataclass(frozen=True, slots=True)
 class NextStep:
-    """A command that runs as printed.
+    """The command that an error suggests running next. It must work exactly as printed.
 
-    What only the command line knows is filled in there: the path of the inventory, and the words that were typed.
+    The CLI adds what only it knows: the path of the inventory, and the arguments that the operator typed.
+
+    Attributes:
+        words: The command and its arguments or, for a retry, the options to add.
+        kind: "program" for an external command, "ours" for an orchestrator command on the same inventory, and "again"
+            for a retry of the command that failed.
     """
 
     words: tuple[str, ...]
     kind: Literal["program", "ours", "again"]
 
     def line(self, inventory: str, typed: Sequence[str] = ()) -> str:
-        """The command as a line for a shell; empty for a command about an inventory if there is none."""
+        """Return the command as a shell line, or an empty string if it needs an inventory and there is none.
+
+        ``typed`` holds the arguments of the command that failed.
+        """
         if self.kind == "again":
             return shlex.join(("orchestrator", *typed, *self.words))
-        program, *words = self.words  # the program may be a shell's variable: it is not quoted
+        program, *words = self.words  # an external command is not quoted, because it may be a shell variable
         if self.kind == "program":
             return f"{program} {shlex.join(words)}"
         return shlex.join(("orchestrator", *program.split(), "-i", inventory, *words)) if inventory else ""
 
 
 def suggest_external(name: str, *words: str) -> NextStep:
-    """Any program with its arguments."""
+    """Return a suggestion to run any executable with these arguments."""
     return NextStep((name, *words), "program")
 
 
 def suggest_command(command: str, *words: str) -> NextStep:
-    """A command of this program about the same inventory, for example `backup status`."""
+    """Return a suggestion to run an orchestrator command, such as `backup status`, on the same inventory."""
     return NextStep((command, *words), "ours")
 
 
 def suggest_retry(*options: str) -> NextStep:
-    """The command that was typed, with these options added."""
+    """Return a suggestion to repeat the command that failed, with these options added."""
     return NextStep(options, "again")
 
 
 class OrchestratorError(Exception):
-    """A failure, shown to the operator as `error: ...` and, if a command continues from here, `next: ...`.
+    """A failure, shown to the operator as `error: ...` and, if there is a command to suggest, `next: ...`.
 
-    ``message`` says what failed, where and why, and what to do about it if no command does that. ``details`` is the
-    path of a file on this laptop that says more, or empty. ``down`` has, by host, what runs of this program have
-    stopped and not started again; None if nobody has found that out yet.
+    Attributes:
+        message: What failed, where and why. If no command can fix the problem, it also says what to do.
+        next_step: The command to suggest, if any.
+        details: The path of a file on the laptop with more information, or empty.
+        down: For each host, the components that runs have stopped and not restarted. None if that is not yet known.
     """
 
     exit_code = 1
@@ -74,37 +84,37 @@ class OrchestratorError(Exception):
 
 
 class RefusedError(OrchestratorError):
-    """A check refuses; nothing was changed."""
+    """A check blocked the command, and nothing was changed."""
 
     exit_code = 3
 
 
 class UnreachableError(OrchestratorError):
-    """A host does not answer, or its host key differs from the known one."""
+    """A host does not respond, or its host key differs from the known one."""
 
     exit_code = 4
 
 
 class NotConfirmedError(OrchestratorError):
-    """The operator did not confirm, or the saved plan no longer fits the cluster."""
+    """The operator did not confirm, or the saved plan does not match the cluster any more."""
 
     exit_code = 5
 
 
 class HaltedError(OrchestratorError):
-    """The run stopped at a barrier that did not open; it can be resumed."""
+    """The run stopped partway, for example at a barrier that did not pass. It can be resumed."""
 
     exit_code = 10
 
 
 class LockedError(OrchestratorError):
-    """Another run holds the cluster, or a later attempt fenced this one."""
+    """Another run holds the cluster, or a newer attempt has taken over from this one."""
 
     exit_code = 11
 
 
 class LoginError(OrchestratorError):
-    """A host refused the login, or sudo refused to become root."""
+    """A host refused the login, or sudo refused root access."""
 
     exit_code = 12
 
@@ -116,13 +126,13 @@ class UnprovenError(OrchestratorError):
 
 
 class UsageError(OrchestratorError):
-    """Wrong flags, an inventory with faults, or a missing file."""
+    """Invalid options, an invalid inventory, or a missing file."""
 
     exit_code = 64
 
 
 class InterruptedRunError(OrchestratorError):
-    """A signal ended the command: exit code 128 + the signal's number."""
+    """A signal interrupted the command. The exit code is 128 plus the signal's number."""
 
     def __init__(self, message: str, next_step: NextStep | None = None, *, signal_number: int = 2) -> None:
         super().__init__(message, next_step)

@@ -23,7 +23,7 @@ class NewerFormatError(FormatError):
 
 
 def check_format(number: object, newest: int) -> None:
-    """Raise FormatError unless this release reads the format with that number."""
+    """Raise FormatError unless ``number`` is a valid format number no higher than ``newest``."""
     if type(number) is not int or number < 1:
         raise FormatError("damaged: it has no valid format number")
     if number > newest:
@@ -31,13 +31,13 @@ def check_format(number: object, newest: int) -> None:
 
 
 def is_newer(version: str, other: str) -> bool:
-    """Return whether a version such as `0.10.0` is later than the other."""
+    """Return whether ``version``, such as `0.10.0`, is later than ``other``."""
     first, second = ([int(part) for part in re.findall(r"[0-9]{1,9}", text)[:3]] for text in (version, other))
     return first > second
 
 
 def load_stored(text: bytes, newest: int) -> dict[str, Any]:
-    """Parse a stored JSON object and check its format number. Raises FormatError."""
+    """Parse a stored JSON object and check that its format number is at most ``newest``. Raises FormatError."""
     try:
         document = from_json(text.removeprefix(_BOM))
     except ValueError as error:

@@ -1,4 +1,4 @@
-"""The base of every model that is read from or written to a file."""
+"""The base class of every pydantic model that is read from or written to a file."""
 
 import json
 from typing import Annotated, Any
@@ -6,7 +6,7 @@ from typing import Annotated, Any
 from pydantic import BaseModel, ConfigDict, PlainSerializer
 
 HashNumber = Annotated[int, PlainSerializer(str, return_type=str, when_used="json")]
-"""A HashKV. In JSON it is text, like ids and other hashes: nobody calculates with it."""
+"""The result of etcd's HashKV. JSON stores it as a string, like IDs and other hashes, because it is not a quantity."""
 
 
 class Frozen(BaseModel):
@@ -16,6 +16,6 @@ class Frozen(BaseModel):
 
 
 def canonical_json(model: BaseModel) -> str:
-    """JSON with sorted keys and no spaces, the same for equal values on every machine."""
+    """Return JSON with sorted keys and no spaces, so that equal values give identical text on every machine."""
     value: Any = model.model_dump(mode="json")
     return json.dumps(value, sort_keys=True, separators=(",", ":"), ensure_ascii=True)

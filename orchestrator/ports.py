@@ -1,4 +1,7 @@
-"""The interfaces through which the coordinator reaches the world."""
+"""The interfaces through which the engine and the use cases do I/O.
+
+The adapters implement them for real hosts and stores. The simulator in the tests has its own implementations.
+"""
 
 from __future__ import annotations
 
@@ -17,17 +20,18 @@ if TYPE_CHECKING:
     from orchestrator.core.transfer.chains import Chain
 
 Progress = Callable[[int], None]
-"""Called with the number of bytes moved so far."""
+"""A callback that receives the number of bytes transferred so far."""
 
 
 class PushSource(Protocol):
-    """Bytes to push: a file on the laptop or on another host."""
+    """Content to push to a host, such as a file on the laptop or on another host."""
 
     @property
-    def size_bytes(self) -> int: ...
+    def size_bytes(self) -> int:
+        """The total size of the content."""
 
     def chunks(self, offset: int) -> AsyncIterator[bytes]:
-        """Yield the bytes from ``offset`` on, in pieces of at most 1 MiB: larger ones would block the event loop."""
+        """Yield the bytes from ``offset`` on, in chunks of at most 1 MiB. Larger ones would block the event loop."""
         ...
 
     async def sha256(self, length: int) -> str:
@@ -36,98 +40,110 @@ class PushSource(Protocol):
 
 
 class BackupStore(Protocol):
-    """A place that keeps backups, each with its facts beside it. All methods raise OrchestratorError if it refuses."""
+    """A location that stores backups, each with a metadata file. All methods raise OrchestratorError on failure."""
 
     @property
     def progress_label(self) -> str:
-        """The name under which progress is reported while a backup is uploaded; empty if there is nothing to upload."""
+        """The label for an upload's progress display, or empty if this store needs no upload."""
         ...
 
     async def store(self, name: str, part: Path, facts: BackupMetadata, progress: Progress) -> str:
-        """Upload the laptop's file, prove that the stored bytes are the same, and only then make it a backup.
+        """Upload the local file ``part``, verify the stored bytes, and only then publish it as a backup.
 
-        Returns its address. If it raises, there is no backup of that name.
+        Return the backup's address. If this method raises, no backup of that name is created.
         """
         ...
 
     async def store_companion(self, file: str, part: Path, facts: FileFacts, progress: Progress) -> str:
-        """Store one more file of a backup under that name, in the same way. Returns its address."""
+        """Store an additional file of a backup under the name ``file``, as `store` does, and return its address."""
         ...
 
     async def list_backups(self, cluster: str = "") -> tuple[StoredBackup, ...]:
-        """Return the backups of that cluster, by name; without a cluster, all."""
+        """Return the backups of the given cluster, or of all clusters, sorted by name."""
         ...
 
     async def remove(self, file: str) -> None:
-        """Delete the backup in that file, then what belongs to it."""
+        """Delete a backup file, and then the files that belong to it."""
         ...
 
 
 class StoredSnapshot(Protocol):
     """A snapshot file, wherever it is stored. Every method raises OrchestratorError if the file cannot be read."""
 
-    async def size_bytes(self) -> int: ...
+    async def size_bytes(self) -> int:
+        """Return the size of the file."""
 
     def chunks(self) -> AsyncIterator[bytes]:
-        """The whole file, in pieces."""
+        """Yield the whole file in chunks."""
         ...
 
     async def read_metadata(self) -> bytes:
-        """The text of the facts stored with it; empty if there are none, or they cannot be read."""
+        """Return the content of the snapshot's metadata file, or empty bytes if it is missing or unreadable."""
         ...
 
 
 class Remote(Protocol):
-    """One host. No verb raises for what the host does or fails to do: failures are values.
+    """A connection to one host. Except in `read`, a host's failures are returned as values and never raised.
 
-    An act runs once per (step, attempt), whoever is watching; asking again joins it or returns its end.
+    An action runs at most once per step and attempt, independently of the connection. Requesting it again attaches to
+    the running action, or returns its recorded outcome.
     """
 
     @property
-    def name(self) -> str: ...
+    def name(self) -> str:
+        """The host's name in the inventory."""
 
     async def query(self, command: Command) -> Output:
         """Run a command that changes nothing on the host. It may be repeated after a broken connection."""
         ...
 
     async def run_action(self, step: str, attempt: str, command: Command) -> ActionOutcome:
-        """Start the act detached under the host's lock, or join it, and wait for its end."""
+        """Start an action detached and under the host's lock, or attach to it, and wait for its outcome."""
         ...
 
     async def run_actions(
         self, attempt: str, actions: Sequence[tuple[str, Command]], query: Command | None = None
     ) -> tuple[ActionOutcome, ...]:
-        """Do the same with the acts of several steps, which run one after the other up to the first that fails. Return
-        the ends up to that one. If all succeed, ``look`` runs next, and the last end has its answer."""
+        """Run several actions in order, each as in `run_action`. ``actions`` holds pairs of step name and command.
+
+        Return the outcomes up to and including the first failure. If all actions succeed, ``query`` runs next, and the
+        last outcome carries its output.
+        """
         ...
 
     async def push(
         self, source: PushSource, path: str, sha256: str, attempt: str, progress: Progress | None = None
     ) -> ActionOutcome:
-        """Copy a file to ``path``, whole and hashed, or leave no file of that name."""
+        """Copy a file to ``path`` on the host. It gets that name only once it is complete and matches ``sha256``."""
         ...
 
     def read(self, path: str, max_bytes: int = MAX_OUTPUT_BYTES) -> AsyncIterator[bytes]:
-        """Yield the bytes of a file. Raises HostError if it cannot be read to its end, or the host sends more."""
+        """Yield the bytes of a file. Raises HostReadError if it cannot be read completely or exceeds ``max_bytes``."""
         ...
 
     async def settle(self, run: str, attempt: str, wait_s: float) -> SettleResult:
-        """Wait until no older act runs, fence older attempts, and report the acts' markers.
+        """Wait for the actions of older attempts, keep those attempts from starting more, and return the markers.
 
-        From here on a heartbeat shows other laptops that this attempt is alive.
+        From then on, a heartbeat shows other laptops that this attempt is alive.
         """
         ...
 
     def warm_up(self) -> None:
-        """Prepare for calls that come later, so that the first one takes a single round trip."""
+        """Prepare the connection, so that the next call takes only a single round trip."""
         ...
 
-    async def close(self) -> None: ...
+    async def close(self) -> None:
+        """Close the connection."""
 
 
 @dataclass(frozen=True, slots=True)
 class Connections:
-    """The results of logging in, by host name: the open connections, and why the other hosts have none."""
+    """The results of logging in to the hosts.
+
+    Attributes:
+        remotes: The open connections, by host name.
+        failures: The failed login of each other host, by host name.
+    """
 
     remotes: dict[str, Remote] = field(default_factory=dict)
     failures: dict[str, Output] = field(default_factory=dict)
@@ -144,8 +160,11 @@ class Connections:
 
 @dataclass(frozen=True, slots=True)
 class TransferJob:
-    """One file to copy to several hosts. ``paths`` has its path by host: the target's, or the existing file's on a
-    giver."""
+    """One file to copy to several hosts.
+
+    Attributes:
+        paths: The file's path on each host: the destination on a receiver, or the existing file on a sender.
+    """
 
     source: PushSource
     sha256: str
@@ -154,112 +173,133 @@ class TransferJob:
 
 
 class TransferObserver(Protocol):
-    """Receives events of a chain."""
+    """A listener for the events of one transfer chain, a series of hosts that forward a file to one another."""
 
     def on_progress(self, host: str, done_bytes: int) -> None:
-        """That many bytes of the file, unpacked, are on that host."""
+        """Report that the host has this many bytes of the file, counted after decompression."""
         ...
 
     def on_finished(self, host: str, outcome: ActionOutcome) -> None:
-        """The host has the whole file, or can no longer get it. A host whose stream was cut is not reported."""
+        """Report that the host has the whole file or has failed for good. This is not called for a broken stream."""
         ...
 
     def on_link_failed(self, giver: str, taker: str, why: str) -> None:
-        """That giver could not send to that taker."""
+        """Report that the sender could not send the file to the receiver."""
         ...
 
 
 class FileDistributor(Protocol):
-    """Copies a file to several hosts. No method raises for what a host does: failures are values."""
+    """A service that copies a file to several hosts. A host's failures are returned as values and never raised."""
 
     def is_connected(self, host: str) -> bool:
-        """Return whether there is a connection to that host."""
+        """Return whether there is a connection to the host."""
         ...
 
     async def received_bytes(self, host: str, load: TransferJob) -> int | ActionOutcome:
-        """Return how many verified bytes of the file that host has, or an outcome: whole, fenced or silent."""
+        """Return how many verified bytes of the file the host has.
+
+        Return an outcome instead if the host has the whole file, has fenced this attempt or is unreachable.
+        """
         ...
 
     async def distribute(self, chain: Chain, load: TransferJob, witness: TransferObserver) -> None:
-        """Fill the hosts of a chain. Returns when nothing flows any more; if cancelled, it leaves nothing running."""
+        """Send the file along a chain of hosts, and return when no more data flows.
+
+        If this coroutine is cancelled, it leaves no process running.
+        """
         ...
 
 
 class ApiClient(Protocol):
-    """The API server of a live cluster."""
+    """A client for the API server of a live cluster."""
 
     async def send_requests(self, requests: Sequence[ApiRequest]) -> tuple[ApiResponse, ...]:
-        """Send the requests, in any order, and return the answer to each. A request may be sent again after a broken
-        connection. Raises OrchestratorError if the API server cannot be asked."""
+        """Send the requests in any order, and return the response to each.
+
+        A request may be sent again after a broken connection. Raises OrchestratorError if the server is unreachable.
+        """
         ...
 
 
 class TaskLostError(Exception):
-    """A task has no answer; the message says why."""
+    """A task produced no result. The message gives the reason."""
 
 
 class Executor(Protocol):
-    """Where the clusters of a fleet are worked on: processes of this machine, or other machines."""
+    """A runner for the per-cluster tasks of a fleet, either in local processes or on other machines."""
 
     @property
     def is_local(self) -> bool:
-        """Whether it is this machine."""
+        """Whether the tasks run on this machine."""
         ...
 
     async def run_task(self, task: str, limit_s: float, zone: str = "") -> str:
-        """Return the answer to this task; another machine must have this ``zone``, if any.
+        """Run a task and return its result. A remote executor picks a machine in ``zone``, if one is given.
 
-        Raises TimeoutError after ``limit_s``, or LostWorkError.
+        Raises TimeoutError after ``limit_s``, and TaskLostError if the task produces no result.
         """
         ...
 
 
 class HostReadError(Exception):
-    """A host could not deliver a file; only ``Remote.read`` raises it."""
+    """A file on a host could not be read."""
 
 
 class WallClock(Protocol):
+    """A source of the current date and time."""
+
     def now_utc(self) -> str:
-        """Return the time as ISO 8601 with seconds and a Z."""
+        """Return the current UTC time in ISO 8601, for example `2025-01-31T12:00:00Z`."""
         ...
 
     def time(self) -> float:
-        """Return the seconds since 1970."""
+        """Return the current Unix time in seconds."""
         ...
 
 
 class Clock(WallClock, Protocol):
-    def monotonic(self) -> float: ...
+    """A wall clock that can also measure durations and sleep."""
 
-    async def sleep(self, seconds: float) -> None: ...
+    def monotonic(self) -> float:
+        """Return the seconds since an arbitrary starting point, on a clock that never jumps."""
+
+    async def sleep(self, seconds: float) -> None:
+        """Sleep, letting other tasks run."""
 
 
 class Journal(Protocol):
-    """The laptop's history of a run: append-only; a line outlives the process once the call returns."""
+    """The laptop's append-only record of a run. Once `write` returns, the event survives a crash of the process."""
 
-    def write(self, kind: str, **fields: Any) -> None: ...
+    def write(self, kind: str, **fields: Any) -> None:
+        """Append an event. Raises OSError if it cannot be written."""
 
     @property
-    def directory(self) -> Path: ...
+    def directory(self) -> Path:
+        """The directory that contains the journal."""
 
 
 class Reporter(Protocol):
-    """Shows the progress of a run. Holds no logic: without it only the screen changes."""
+    """A display for the progress of a run. It makes no decisions, so replacing it changes only the screen."""
 
     def begin(self, phases: tuple[str, ...]) -> None:
-        """Called once, before the first phase, with all phases of the plan in order."""
+        """Announce all phases of the plan, in order. This is called once, before the first phase."""
         ...
 
-    def phase(self, name: str, title: str, hosts: tuple[str, ...]) -> None: ...
+    def phase(self, name: str, title: str, hosts: tuple[str, ...]) -> None:
+        """Announce that a phase starts on these hosts."""
 
-    def step(self, host: str, step: str, state: str, detail: str = "") -> None: ...
+    def step(self, host: str, step: str, state: str, detail: str = "") -> None:
+        """Show the state of a step on a host: "acting", "waiting", "done", "already" (done earlier) or "failed"."""
 
-    def transfer_progress(self, host: str, done_bytes: int, total_bytes: int) -> None: ...
+    def transfer_progress(self, host: str, done_bytes: int, total_bytes: int) -> None:
+        """Show how much of a file a host has received."""
 
-    def waiting(self, phase: str, reasons: dict[str, str]) -> None: ...
+    def waiting(self, phase: str, reasons: dict[str, str]) -> None:
+        """Show why a phase is still waiting at its barrier, with one reason per host."""
 
-    def note(self, text: str) -> None: ...
+    def note(self, text: str) -> None:
+        """Show a message to the operator."""
 
     def suspended(self) -> AbstractContextManager[None]:
-        """Hide the progress display while the operator answers a question."""
+        """Return a context manager that hides the progress display while the operator answers a prompt."""
         ...

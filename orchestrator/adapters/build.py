@@ -1,4 +1,4 @@
-"""Identify the build: two builds can have the same version number."""
+"""Identify the build, because two builds can have the same version number."""
 
 from __future__ import annotations
 
@@ -12,7 +12,10 @@ from orchestrator.adapters.templates import read_templates
 
 @cache
 def build_id() -> str:
-    """Return a digest of the source, schema table and templates, the same for a checkout, its wheel and its pex."""
+    """Return a digest of the source code, the Kubernetes schema table and the templates.
+
+    A checkout, its wheel and its pex file have the same digest.
+    """
     package = Path(orchestrator.__file__).parent
     paths = (*package.rglob("*.py"), *package.rglob("kubernetes_schema.json"))
     files = {path.relative_to(package).as_posix(): path.read_bytes() for path in paths}
@@ -24,5 +27,5 @@ def build_id() -> str:
 
 
 def this_release() -> str:
-    """Return the version and the build, as messages and reports name them."""
+    """Return the version and the build ID in the form that messages and reports use."""
     return f"{orchestrator.__version__} (build {build_id()})"

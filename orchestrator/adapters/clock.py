@@ -8,18 +8,18 @@ from datetime import UTC, datetime
 
 
 class SystemClock:
-    """Implements ``ports.Clock``."""
+    """The real clock, which implements ``ports.Clock``."""
 
     def now_utc(self) -> str:
-        """Return the time as ISO 8601 with seconds and a Z."""
+        """Return the current UTC time in ISO 8601, for example `2025-01-31T12:00:00Z`."""
         return datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
 
     def time(self) -> float:
-        """Return the seconds since 1970."""
+        """Return the current Unix time in seconds."""
         return time.time()
 
     def monotonic(self) -> float:
-        """Return the seconds since some moment in the past; it never jumps."""
+        """Return the seconds since an arbitrary starting point, on a clock that never jumps."""
         return time.monotonic()
 
     async def sleep(self, seconds: float) -> None:

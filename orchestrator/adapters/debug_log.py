@@ -11,14 +11,14 @@ from pathlib import Path
 
 import platformdirs
 
-_KEPT_LOGS = 50
+_MAX_LOG_FILES = 50
 _SECRETS = re.compile(r"(?<=://)[^/\s@]*:[^/\s@]*(?=@)|(?<=\?)\w[\w-]*=\S+|AGE-SECRET-KEY-\w+|-----BEGIN .*", re.DOTALL)
-"""What an operator may type by mistake: a password or a signature in a URL, or a private key for a public one."""
+"""Secrets that an operator may type: a password or signature in a URL, or a private key in place of a public one."""
 
 _logger = logging.getLogger("orchestrator")
 
 
-class _Redacting(logging.Formatter):
+class _RedactingFormatter(logging.Formatter):
     converter = staticmethod(time.gmtime)
 
     def format(self, record: logging.LogRecord) -> str:
@@ -26,11 +26,14 @@ class _Redacting(logging.Formatter):
 
 
 def start_log() -> None:
-    """Send this package's log records to a new private file. Without a writable directory there is no log."""
+    """Send this package's log records to a new private file, and delete the oldest log files.
+
+    If the log directory is not writable, nothing is logged.
+    """
     if _logger.handlers:
         return
     _logger.addHandler(logging.NullHandler())
-    logging.raiseExceptions = False  # a full disk must not fill the screen
+    logging.raiseExceptions = False  # on a full disk, logging would print a traceback for every record
     directory = platformdirs.user_log_path("orchestrator")
     path = directory / f"{time.strftime('%Y%m%dt%H%M%Sz', time.gmtime())}-{os.getpid()}.log"
     with suppress(OSError):
@@ -38,14 +41,14 @@ def start_log() -> None:
         directory.mkdir(mode=0o700, exist_ok=True)
         path.touch(mode=0o600)
         handler = logging.FileHandler(path, encoding="utf-8", errors="backslashreplace")
-        handler.setFormatter(_Redacting("%(asctime)sZ %(levelname)s %(name)s: %(message)s"))
+        handler.setFormatter(_RedactingFormatter("%(asctime)sZ %(levelname)s %(name)s: %(message)s"))
         _logger.addHandler(handler)
         _logger.setLevel(logging.DEBUG)
-        for old in sorted(directory.glob("[0-9]*t*z-*.log"))[:-_KEPT_LOGS]:
-            old.unlink(missing_ok=True)
+        for old_log in sorted(directory.glob("[0-9]*t*z-*.log"))[:-_MAX_LOG_FILES]:
+            old_log.unlink(missing_ok=True)
 
 
 def log_path() -> Path | None:
-    """Return the file of this command's log, if it has one."""
+    """Return the path of this command's log file, or None if there is none."""
     files = (handler for handler in _logger.handlers if isinstance(handler, logging.FileHandler))
     return next((Path(handler.baseFilename) for handler in files), None)

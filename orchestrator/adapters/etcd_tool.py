@@ -1,4 +1,4 @@
-"""The operator's own etcdutl, asked on this laptop for its version."""
+"""Detect the version of an etcd, etcdctl or etcdutl binary on the laptop."""
 
 from __future__ import annotations
 
@@ -6,17 +6,20 @@ import re
 import subprocess
 from pathlib import Path
 
-_ASK_S = 10.0
+_TIMEOUT_S = 10.0
 
 
 def tool_version(path: Path) -> str:
-    """`3.5.16`; empty if the program does not run here, as one that was built for another machine."""
-    word = "--version" if path.name == "etcd" else "version"
+    """Return the binary's version, such as `3.5.16`.
+
+    Return an empty string if the binary does not run on this machine, for example because it is for another platform.
+    """
+    argument = "--version" if path.name == "etcd" else "version"
     try:
-        asked = subprocess.run(
-            [str(path.absolute()), word], capture_output=True, text=True, timeout=_ASK_S, check=False
+        process = subprocess.run(
+            [str(path.absolute()), argument], capture_output=True, text=True, timeout=_TIMEOUT_S, check=False
         )
     except (OSError, subprocess.TimeoutExpired, UnicodeDecodeError):
         return ""
-    found = re.match(r"etcd(?:utl|ctl)? [vV]ersion: (\S+)", asked.stdout)
-    return found[1] if found else ""
+    match = re.match(r"etcd(?:utl|ctl)? [vV]ersion: (\S+)", process.stdout)
+    return match[1] if match else ""

@@ -1,4 +1,4 @@
-"""Sockets of this laptop: HTTP over one in the file system, and a port that is free."""
+"""Local socket helpers: HTTP over a Unix socket, and finding a free port."""
 
 from __future__ import annotations
 
@@ -8,20 +8,21 @@ from pathlib import Path
 
 
 class SocketConnection(http.client.HTTPConnection):
-    """A connection to the program that listens at ``path``."""
+    """An HTTP connection to the Unix socket at ``path``."""
 
     def __init__(self, path: Path, timeout_s: float) -> None:
         super().__init__("localhost", timeout=timeout_s)
         self._path = path
 
     def connect(self) -> None:
+        """Connect to the Unix socket instead of a TCP port."""
         self.sock = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
         self.sock.settimeout(self.timeout)
         self.sock.connect(str(self._path))
 
 
 def free_port() -> int:
-    """A port on loopback that nobody uses at the moment."""
+    """Return a loopback port that is currently unused."""
     with socket.create_server(("127.0.0.1", 0)) as server:
         port: int = server.getsockname()[1]
     return port

@@ -1,4 +1,4 @@
-"""Sources of a push: a file on the laptop, a few bytes, or a file on another host."""
+"""Implementations of ``ports.PushSource``: a file on the laptop, bytes in memory, or a file on another host."""
 
 from __future__ import annotations
 
@@ -13,35 +13,39 @@ from orchestrator.ports import HostReadError, Remote
 
 CHUNK_BYTES = 1024 * 1024
 SHORT_BYTES = 512 * 1024
+"""The size limit for content that is sent inside a single SSH call."""
 
 
 class FileSource:
-    """A file on the laptop. It must not change while it is pushed; the sha256 at the end would show a change."""
+    """A file on the laptop. It must not change during a push; the final sha256 check would detect a change."""
 
     def __init__(self, path: Path) -> None:
         self._path = path
         self._size_bytes = path.stat().st_size
-        self._sums: dict[int, str] = {}
+        self._sha256_by_length: dict[int, str] = {}
 
     @property
     def size_bytes(self) -> int:
+        """The size that the file had when this object was created."""
         return self._size_bytes
 
     async def chunks(self, offset: int) -> AsyncIterator[bytes]:
-        """Yield the bytes from ``offset`` on, in pieces of at most 1 MiB."""
+        """Yield the bytes from ``offset`` on, in chunks of at most 1 MiB."""
         with self._path.open("rb") as file:
             file.seek(offset)
             while chunk := await asyncio.to_thread(file.read, CHUNK_BYTES):
                 yield chunk
 
     async def sha256(self, length: int) -> str:
-        """Return the sha256 of the first ``length`` bytes, cached per length, because several hosts ask for the
-        same one."""
-        if length not in self._sums:
-            self._sums[length] = await asyncio.to_thread(self._sum, length)
-        return self._sums[length]
+        """Return the sha256 of the first ``length`` bytes.
 
-    def _sum(self, length: int) -> str:
+        The result is cached, because several hosts need the hash of the same length.
+        """
+        if length not in self._sha256_by_length:
+            self._sha256_by_length[length] = await asyncio.to_thread(self._hash_prefix, length)
+        return self._sha256_by_length[length]
+
+    def _hash_prefix(self, length: int) -> str:
         digest = hashlib.sha256()
         with self._path.open("rb") as file:
             while length and (chunk := file.read(min(CHUNK_BYTES, length))):
@@ -51,18 +55,22 @@ class FileSource:
 
 
 class BytesSource:
-    """A few bytes in memory."""
+    """A small amount of content held in memory."""
 
     def __init__(self, content: bytes) -> None:
         self._content = content
 
     @property
     def size_bytes(self) -> int:
+        """The size of the content."""
         return len(self._content)
 
     @property
     def short_text(self) -> str:
-        """The content, if it is a text that one call can carry: a push then takes one round trip instead of four."""
+        """The content as text if it fits into a single SSH call, or else an empty string.
+
+        Pushing such text takes one round trip instead of four.
+        """
         if len(self._content) > SHORT_BYTES or b"\0" in self._content:
             return ""
         try:
@@ -71,7 +79,7 @@ class BytesSource:
             return ""
 
     async def chunks(self, offset: int) -> AsyncIterator[bytes]:
-        """Yield the bytes from ``offset`` on, in one piece."""
+        """Yield the bytes from ``offset`` on, as a single chunk."""
         yield self._content[offset:]
 
     async def sha256(self, length: int) -> str:
@@ -82,35 +90,37 @@ class BytesSource:
 class RemoteSource:
     """A file on another host, relayed through the laptop without being stored there.
 
-    ``head`` is the text of the script `head.sh`, which hashes the beginning of a file.
+    ``head_script`` is the text of `head.sh`, which hashes the start of a file. ``sha256`` is the hash of the whole
+    file, if it is already known.
     """
 
-    def __init__(self, remote: Remote, path: str, size_bytes: int, head: str, sha256: str = "") -> None:
+    def __init__(self, remote: Remote, path: str, size_bytes: int, head_script: str, sha256: str = "") -> None:
         self._remote = remote
         self._path = path
         self._size_bytes = size_bytes
-        self._head = head
+        self._head_script = head_script
         self._sha256 = sha256
 
     @property
     def size_bytes(self) -> int:
+        """The size of the file."""
         return self._size_bytes
 
     async def chunks(self, offset: int) -> AsyncIterator[bytes]:
-        """Yield the bytes from ``offset`` on; those before it are read and dropped. Raises HostError."""
+        """Yield the bytes from ``offset`` on. Earlier bytes are read and discarded. Raises HostReadError."""
         async for chunk in self._remote.read(self._path, self._size_bytes):
             if offset < len(chunk):
                 yield chunk[offset:]
             offset = max(0, offset - len(chunk))
 
     async def sha256(self, length: int) -> str:
-        """Return the sha256 of the first ``length`` bytes, computed on the file's host. Raises HostError."""
+        """Return the sha256 of the first ``length`` bytes, computed on the file's host. Raises HostReadError."""
         if length == self._size_bytes and self._sha256:
             return self._sha256
         values: dict[str, str | tuple[str, ...]] = {"path": self._path, "bytes": str(length), "hashed": "yes"}
         script = Script(file="observe/head.sh", values=values, timeout_s=HASH_S)
-        output = await self._remote.query(script.command(self._head))
+        output = await self._remote.query(script.command(self._head_script))
         if output.exit_code != 0:
-            why = output.detail or output.stderr.decode("utf-8", "replace").strip()
-            raise HostReadError(f"{self._remote.name}: cannot hash {self._path}: {why}")
+            reason = output.detail or output.stderr.decode("utf-8", "replace").strip()
+            raise HostReadError(f"{self._remote.name}: cannot hash {self._path}: {reason}")
         return output.text.split()[0]

@@ -1,4 +1,4 @@
-"""The templates that are part of the program."""
+"""Find and read the templates that ship with the package."""
 
 from __future__ import annotations
 
@@ -10,13 +10,16 @@ _PACKAGE = Path(orchestrator.__file__).parent
 
 
 def folder(name: str) -> Path:
-    """Return `templates` or `inventories`: inside the package if installed, beside it in a checkout."""
-    inside = _PACKAGE / name
-    return inside if inside.is_dir() else _PACKAGE.parent / name
+    """Return the path of the bundled directory `templates` or `inventories`.
+
+    It is inside the package in an installation, and next to the package in a checkout.
+    """
+    installed = _PACKAGE / name
+    return installed if installed.is_dir() else _PACKAGE.parent / name
 
 
 def read_templates() -> dict[str, str]:
-    """Read every template, by its path below `templates`."""
+    """Return the text of every template, keyed by its path relative to `templates`."""
     root = folder("templates")
     return {
         path.relative_to(root).as_posix(): path.read_text(encoding="utf-8")

@@ -1,0 +1,1 @@
+"""Execute a plan on the hosts. All I/O goes through the protocols in `orchestrator.ports`."""

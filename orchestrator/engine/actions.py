@@ -1,4 +1,4 @@
-"""Carries out one step: on its host, on the laptop, or by asking the operator."""
+"""Perform a step's action: run a command on its host, push a file, run a local hook or prompt the operator."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from orchestrator.ports import PushSource, Remote, Reporter
 
 @dataclass(frozen=True, slots=True)
 class ActionRunner:
-    """The acts of one attempt at a plan; its fields are the coordinator's."""
+    """The runner for the actions of one attempt. Its fields are described in `Coordinator`."""
 
     plan: Plan
     attempt: str
@@ -28,30 +28,36 @@ class ActionRunner:
     hooks: Hooks
     transfers: Transfers | None
 
-    async def act_all(self, steps: Sequence[Step], look: Query | None) -> Sequence[ActionOutcome]:
-        """Carry out the steps of one host, which travel together. Return their ends up to the first that fails. If all
-        succeed, the last has the answer to ``look``, which travels with them."""
+    async def act_all(self, steps: Sequence[Step], query: Query | None) -> Sequence[ActionOutcome]:
+        """Run consecutive steps of one host in a single remote call.
+
+        Return the outcomes up to and including the first failure. If all steps succeed, ``query`` runs in the same
+        call, and the last outcome carries its output. A step that is not a plain command must be passed alone.
+        """
         if not is_plain(steps[0]):
             return (await self.act(steps[0]),)
-        acts = tuple((step.name, self.command(step)) for step in steps)
-        command = self.plan.command(look.call) if look else None
-        return await self.remotes[steps[0].host].run_actions(self.attempt, acts, command)
+        actions = tuple((step.name, self.command(step)) for step in steps)
+        command = self.plan.command(query.call) if query else None
+        return await self.remotes[steps[0].host].run_actions(self.attempt, actions, command)
 
     async def act(self, step: Step) -> ActionOutcome:
-        """Raises HaltedError if the operator does not confirm a pause."""
+        """Perform one step's action and return its outcome.
+
+        Raises HaltedError if the step is a pause and the operator does not confirm it.
+        """
         remote = self.remotes[step.host]
         match step.act:
             case Push() as push:
                 if self.transfers:
                     return await self._transfer(step.host, push, self.transfers)
                 source = await self.open_source(push)
-                total = source.size_bytes
+                total_bytes = source.size_bytes
                 return await remote.push(
                     source,
                     push.path,
                     push.sha256,
                     self.attempt,
-                    lambda moved: self.reporter.transfer_progress(step.host, moved, total),
+                    lambda done_bytes: self.reporter.transfer_progress(step.host, done_bytes, total_bytes),
                 )
             case Pause() as pause:
                 if not await self.ask(pause):
@@ -61,16 +67,16 @@ class ActionRunner:
         return await remote.run_action(step.name, self.attempt, self.command(step))
 
     async def _transfer(self, host: str, push: Push, transfers: Transfers) -> ActionOutcome:
-        def moved(done_bytes: int, total_bytes: int) -> None:
+        def report_progress(done_bytes: int, total_bytes: int) -> None:
             self.reporter.transfer_progress(host, done_bytes, total_bytes)
 
-        return await transfers.bring(host, push, lambda: self.open_source(push), moved)
+        return await transfers.bring(host, push, lambda: self.open_source(push), report_progress)
 
     def command(self, step: Step) -> Command:
-        """The command that runs on the host, and whose marker records that the step has ended."""
+        """Return the command that the step runs on its host. The command's marker records that the step finished."""
         match step.act:
             case Push() | Pause() | LocalHook():
-                return Command(("true",))  # what the operator did has no command: the marker records its end
+                return Command(("true",))  # nothing to run on the host: this no-op only writes the marker
             case Reboot(argv=argv, timeout_s=timeout_s):
                 return Command(argv, timeout_s=timeout_s)
             case call:

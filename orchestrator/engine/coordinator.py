@@ -1,7 +1,11 @@
-"""Carries out a plan: settle, then phase by phase its steps and its barrier. The only loop.
+"""The main loop, which executes a plan.
 
-Pure functions decide: what is done follows from the markers on the hosts (`core.runs.progress`), the answer to a look
-from the judges (`core.proof.judges`), and the next step from the plan.
+An attempt first settles the hosts: it waits for the actions of older attempts and locks those attempts out. Then it
+runs each phase's steps and waits at the phase's barrier, a probe that must succeed before the next phase starts.
+
+The decisions are made in `core`. The markers (files on the hosts that record each step) show what is already done
+(`core.runs.progress`), the judges interpret the output of queries (`core.proof.judges`), and the plan gives the next
+step.
 """
 
 from __future__ import annotations
@@ -45,10 +49,20 @@ from orchestrator.ports import Clock, Journal, PushSource, Remote, Reporter
 
 @dataclass(slots=True)
 class Coordinator:
-    """One attempt at a plan. ``plan_source`` is its JSON as the hosts store it, ``open_source`` opens the source of a
-    push, ``ask`` asks the operator, if one is present, and ``hooks`` runs the operator's own programs. ``transfers``
-    copies one file to several hosts; without it the laptop pushes to each host separately. ``late`` are masters that
-    the operator goes on without for now."""
+    """One attempt at executing a plan.
+
+    Attributes:
+        attempt: The name of this attempt.
+        remotes: The connections, by host name.
+        plan_source: The plan's JSON, exactly as the hosts store it.
+        open_source: Opens the file that a push step sends.
+        confirm_pause: Asks the operator, if one is present, whether to continue after a pause.
+        hooks: Runs the operator's own commands.
+        transfers: Distributes a file from host to host. Without it, the laptop pushes to each host separately.
+        late: The masters that the operator has chosen to skip for now. A later attempt restores them.
+        stop: A request to start no more steps, set by a signal or a full disk.
+        result: The timings and the proof, filled in as the run proceeds.
+    """
 
     plan: Plan
     attempt: str
@@ -64,19 +78,19 @@ class Coordinator:
     late: frozenset[str] = frozenset()
     stop: Stop = field(default_factory=Stop)
     result: Result = field(default_factory=Result)
-    _looks: Prober = field(init=False)
+    _prober: Prober = field(init=False)
     _fence: Fence = field(init=False)
-    _late: Stragglers = field(init=False)
-    _acting: ActionRunner = field(init=False)
+    _stragglers: Stragglers = field(init=False)
+    _actions: ActionRunner = field(init=False)
     _runner: StepRunner = field(init=False)
     _recorder: ResultRecorder = field(init=False)
-    _opened_at_s: dict[PhaseName, float] = field(default_factory=dict)
+    _barrier_passed_at_s: dict[PhaseName, float] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
-        self._looks = Prober(self.plan, self.remotes, self.clock, self.stop)
+        self._prober = Prober(self.plan, self.remotes, self.clock, self.stop)
         self._fence = Fence(self.plan, self.attempt, self.remotes)
-        self._late = Stragglers(self.plan, self.attempt, self.remotes, self.reporter, self.clock, self.late)
-        self._acting = ActionRunner(
+        self._stragglers = Stragglers(self.plan, self.attempt, self.remotes, self.reporter, self.clock, self.late)
+        self._actions = ActionRunner(
             plan=self.plan,
             attempt=self.attempt,
             remotes=self.remotes,
@@ -86,11 +100,11 @@ class Coordinator:
             hooks=self.hooks,
             transfers=self.transfers,
         )
-        self._runner = StepRunner(self._acting, self._looks, self._fence, self.clock, self.result, self._log)
+        self._runner = StepRunner(self._actions, self._prober, self._fence, self.clock, self.result, self._log)
         self._recorder = ResultRecorder(self.result, self.clock)
 
     async def run(self) -> Result:
-        """Carry the plan out, from the state that its hosts' markers show. Raises OrchestratorError."""
+        """Execute the plan, continuing from the state that the hosts' markers show. Raises OrchestratorError."""
         try:
             return await self._run()
         except (LockedError, InterruptedRunError):
@@ -101,8 +115,8 @@ class Coordinator:
 
     @property
     def records(self) -> Records:
-        """The markers of every host that this attempt has settled, with the steps that it has begun since."""
-        return {host: [*found, *self._runner.progress.get(host, ())] for host, found in self._fence.records.items()}
+        """The markers of each settled host, plus the steps that this attempt has started since it read them."""
+        return {host: [*markers, *self._runner.progress.get(host, ())] for host, markers in self._fence.records.items()}
 
     async def _run(self) -> Result:
         self.stop.gracefully = True
@@ -114,22 +128,22 @@ class Coordinator:
             raise error
         records = {host: self._fence.records[host] for host in stopped}
         if missing := forgotten(self.plan, records, self.late):
-            raise HaltedError(one_per_line("settle", [f"{host}: {why}" for host, why in missing.items()]))
-        await self._bring_plan()
-        # An undo continues from the state of another run.
+            raise HaltedError(one_per_line("settle", [f"{host}: {reason}" for host, reason in missing.items()]))
+        await self._upload_plan()
+        # An undo starts from the state that another run left, so its preconditions must be checked too.
         self._runner.time_has_passed = bool(any(records.values()) or self.plan.undoes)
         for host in {step.host for phase in self.plan.phases for step in phase.steps} & self.remotes.keys():
             self.remotes[host].warm_up()
-        await self._late.record()
+        await self._stragglers.record()
         missed = missed_phases(self.plan, records)
-        await self._phases(phase for phase in missed if without_late(phase, self._late.hosts).steps)
+        await self._run_phases(phase for phase in missed if without_late(phase, self._stragglers.hosts).steps)
         self._recorder.caught_up()
-        await self._phases(self.plan.phases[next_phase(self.plan, records) :])
-        self._late.refuse_end()
+        await self._run_phases(self.plan.phases[next_phase(self.plan, records) :])
+        self._stragglers.refuse_end()
         return self.result
 
-    async def _bring_plan(self) -> None:
-        """Push the plan to the hosts before the first claim, because another laptop must find it there."""
+    async def _upload_plan(self) -> None:
+        """Push the plan to the masters before any is claimed, so that another laptop can continue the run."""
         masters = [host for host in self.plan.inventory.masters if host.name not in self.late]
         sha256 = await self.plan_source.sha256(self.plan_source.size_bytes)
         paths = [f"{host.paths.state}/{self.plan.run}/plan.json" for host in masters]
@@ -144,121 +158,135 @@ class Coordinator:
 
     # --- phases ---------------------------------------------------------------------------------------
 
-    async def _phases(self, phases: Iterable[Phase]) -> None:
+    async def _run_phases(self, phases: Iterable[Phase]) -> None:
         for phase in phases:
             if self._runner.time_has_passed:
-                await self._late.after_pause(phase)
-            await self._phase(without_late(phase, self._late.hosts))
-            await self._late.record()  # before the next phase: its markers say that this one is done on all others
+                await self._stragglers.after_pause(phase)
+            await self._phase(without_late(phase, self._stragglers.hosts))
+            # Record late masters first: the next phase's markers imply that all other masters finished this phase.
+            await self._stragglers.record()
 
     async def _phase(self, phase: Phase) -> None:
-        self._check_stop()
+        """Run one phase: check its precondition if necessary, run its steps, and wait at its barrier."""
+        self._raise_if_stop_requested()
         self._log("phase", phase=phase.name)
         self.reporter.phase(phase.name, phase.title, tuple(dict.fromkeys(step.host for step in phase.steps)))
         if phase.note:
             self.reporter.note(phase.note)
         if phase.requires and self._runner.time_has_passed:
-            verdict = await self._looks.look(phase.requires)
+            verdict = await self._prober.look(phase.requires)
             if verdict.answer is not Answer.YES:
                 reasons = [f"{host}: {reason}" for host, reason in verdict.reasons.items()]
                 text = one_per_line(f"{phase.name}: the result of earlier phases has changed", reasons)
                 error = HaltedError(text, resume(self.plan.run))
                 raise error if verdict.unreachable else with_way_out(error, self.plan, phase.name)
-        began_s = self.clock.monotonic()
+        started_at_s = self.clock.monotonic()
         if phase.order is Order.ROLLING:
-            await self._roll(phase)
+            await self._run_rolling(phase)
         else:
             await self._steps(phase)
-        self._recorder.steps_ended(phase, began_s)
+        self._recorder.steps_ended(phase, started_at_s)
         if waits_for_operator(phase):
             self._runner.time_has_passed = True
-        self._check_stop()
+        self._raise_if_stop_requested()
         if phase.barrier:
             await self._barrier(phase, phase.barrier)
         self._recorder.phase_ended(phase)
 
     async def _steps(self, phase: Phase) -> None:
-        ends: list[StepEnd] = []
-        for steps, apart_s in rounds(phase):
+        """Run a phase's steps on their hosts, and raise an error if any of them fails."""
+        results: list[StepEnd] = []
+        for steps, stagger_s in rounds(phase):
             chains = [steps] if phase.order is Order.SEQUENCE else by_host(steps)
-            done = await side_by_side(chains, lambda chain: self._chain(chain, phase), self.clock, apart_s)
-            ends += [end for chain in done for end in chain]
-            if not all(end.ok for end in ends):
+            results_by_chain = await side_by_side(
+                chains, lambda chain: self._run_chain(chain, phase), self.clock, stagger_s
+            )
+            results += [result for chain in results_by_chain for result in chain]
+            if not all(result.ok for result in results):
                 break
-        self._check_stop()
-        failed = [end for end in ends if not end.ok]
+        self._raise_if_stop_requested()
+        failed = [result for result in results if not result.ok]
         if failed:
-            await self._give_back(phase, [end.step.host for end in ends if end.ok])
-            has_begun = any(end.ok for end in ends)
-            late = [end.step.host for end in failed if has_begun and end.outcome and can_wait(end.step)]
-            error = self._with_late_advice(failure_of(phase.name, failed, self.plan.run), phase, late)
+            await self._release_claims(phase, [result.step.host for result in results if result.ok])
+            any_succeeded = any(result.ok for result in results)
+            late_candidates = [
+                result.step.host for result in failed if any_succeeded and result.outcome and can_wait(result.step)
+            ]
+            error = self._with_late_advice(failure_of(phase.name, failed, self.plan.run), phase, late_candidates)
             raise with_way_out(error, self.plan, phase.name) if steps_are_stuck(self.plan, phase, failed) else error
 
-    async def _chain(self, steps: Sequence[Step], phase: Phase) -> Sequence[StepEnd]:
-        return await self._late.chain(phase, steps, lambda: self._runner.chain(steps, phase))
+    async def _run_chain(self, steps: Sequence[Step], phase: Phase) -> Sequence[StepEnd]:
+        return await self._stragglers.chain(phase, steps, lambda: self._runner.chain(steps, phase))
 
     def _with_late_advice(self, error: OrchestratorError, phase: Phase, hosts: Sequence[str]) -> OrchestratorError:
+        """Add advice on continuing without these hosts to the error, if the phase needs only a quorum."""
         if not hosts or not phase.by_quorum:
             return error
-        return with_late_advice(error, self.plan, {*hosts, *self._late.hosts}, is_resumed=self._is_resumed)
+        return with_late_advice(error, self.plan, {*hosts, *self._stragglers.hosts}, is_resumed=self._is_resumed)
 
     @property
     def _is_resumed(self) -> bool:
         return any(self._fence.records.get(host) for host in self.plan.masters)
 
-    async def _roll(self, phase: Phase) -> None:
-        """Run batch after batch, until more hosts have failed than the plan allows. Failures keep the run open."""
+    async def _run_rolling(self, phase: Phase) -> None:
+        """Run the steps in batches, and stop early if more hosts fail than the plan allows.
+
+        Any failure raises an error at the end, so that the run stays open and can be resumed.
+        """
         if not phase.steps:
             return
-        silent = {step.host: "not reachable" for step in phase.steps if step.host not in self.remotes}
-        errors = await self._fence.settle(step.host for step in phase.steps if step.host not in silent)
-        for refusal in errors.values():
-            if isinstance(refusal, LockedError):  # not a worker's failure: another attempt has the run
-                raise refusal
-        silent |= {name: error.message for name, error in errors.items()}
+        unreachable = {step.host: "not reachable" for step in phase.steps if step.host not in self.remotes}
+        errors = await self._fence.settle(step.host for step in phase.steps if step.host not in unreachable)
+        for settle_error in errors.values():
+            if isinstance(settle_error, LockedError):  # the worker is fine, but another attempt has taken over
+                raise settle_error
+        unreachable |= {name: error.message for name, error in errors.items()}
         failed: list[StepEnd] = []
         for batch in batches(phase.steps, phase.batch):
-            self._check_stop()
-            ends = await asyncio.gather(
-                *(self._runner.run(step, phase=phase) for step in batch if step.host not in silent)
+            self._raise_if_stop_requested()
+            results = await asyncio.gather(
+                *(self._runner.run(step, phase=phase) for step in batch if step.host not in unreachable)
             )
-            failed += [end for (end,) in ends if not end.ok]
+            failed += [result for (result,) in results if not result.ok]
             failed += [
-                StepEnd(step, ok=False, answer=Answer.UNKNOWN, reason=silent[step.host])
+                StepEnd(step, ok=False, answer=Answer.UNKNOWN, reason=unreachable[step.host])
                 for step in batch
-                if step.host in silent
+                if step.host in unreachable
             ]
             if len(failed) > phase.max_failures:
                 break
-        self.result.failed_workers = tuple(end.step.host for end in failed)
+        self.result.failed_workers = tuple(result.step.host for result in failed)
         if failed:
             error = failure_of_workers(failed, self.plan, is_resumed=self._is_resumed)
             self.result.next_step = error.next_step
             raise error
 
-    async def _give_back(self, failed: Phase, hosts: Sequence[str]) -> None:
+    async def _release_claims(self, failed_phase: Phase, hosts: Sequence[str]) -> None:
         """Release the hosts that this attempt has claimed, if it could not claim all of them."""
-        for step in give_back_steps(self.plan, failed, hosts):
-            await self.remotes[step.host].run_action(GIVE_BACK, self.attempt, self._acting.command(step))
+        for step in give_back_steps(self.plan, failed_phase, hosts):
+            await self.remotes[step.host].run_action(GIVE_BACK, self.attempt, self._actions.command(step))
 
     async def _barrier(self, phase: Phase, barrier: Probe) -> None:
-        dwells_from: list[float] = []
+        """Poll the barrier's probe until it succeeds, and raise an error if it does not."""
+        success_times_s: list[float] = []
 
-        def wait(seen: ProbeVerdict) -> None:
-            if seen.answer is Answer.YES:
-                dwells_from.append(self.clock.monotonic())
-            self.reporter.waiting(phase.name, seen.reasons)
+        def on_poll(interim: ProbeVerdict) -> None:
+            if interim.answer is Answer.YES:
+                success_times_s.append(self.clock.monotonic())
+            self.reporter.waiting(phase.name, interim.reasons)
 
-        since = self._opened_at_s.get(barrier.since) if barrier.since else None
+        since = self._barrier_passed_at_s.get(barrier.since) if barrier.since else None
         verdict = None
         while verdict is None:
-            probe = ask_others(barrier, self._late.hosts)
-            hosts = {look.host for look in probe.looks}
-            verdict = await self._late.wait_or_skip_stragglers(phase, hosts, self._looks.poll(probe, wait, since))
+            probe = ask_others(barrier, self._stragglers.hosts)
+            hosts = {query.host for query in probe.looks}
+            verdict = await self._stragglers.wait_or_skip_stragglers(
+                phase, hosts, self._prober.poll(probe, on_poll, since)
+            )
         self._log("barrier", phase=phase.name, answer=verdict.answer, reasons=verdict.reasons)
-        now = self._opened_at_s[phase.name] = self.clock.monotonic()
-        self.result.dwell_s += now - min(dwells_from, default=now)
-        self._check_stop()
+        now = self._barrier_passed_at_s[phase.name] = self.clock.monotonic()
+        self.result.dwell_s += now - min(success_times_s, default=now)
+        self._raise_if_stop_requested()
         if verdict.answer is not Answer.YES:
             error = self._with_late_advice(
                 barrier_error(phase.name, verdict, self.plan.run), phase, verdict.unreachable
@@ -268,13 +296,13 @@ class Coordinator:
         self._recorder.barrier_opened(phase, verdict, now)
 
     def _log(self, kind: str, **fields: object) -> None:
-        """Write to the journal. If the laptop cannot write it, no new step starts."""
+        """Write an event to the journal. If that fails, request a stop so that no new step starts."""
         try:
             self.journal.write(kind, **fields)
         except OSError as error:
             self.stop.disk = f"cannot write the journal on this laptop: {error.strerror}"
 
-    def _check_stop(self) -> None:
+    def _raise_if_stop_requested(self) -> None:
         if self.stop.signal_number:
             raise InterruptedRunError("interrupted", resume(self.plan.run), signal_number=self.stop.signal_number)
         if self.stop.disk:

@@ -1,4 +1,8 @@
-"""Settle and fence: wait until older acts have ended, and keep older attempts from acting."""
+"""Make sure that only one attempt at a run changes the hosts.
+
+To settle a host is to wait until the actions of older attempts have finished there, to fence those attempts, and to
+read the host's markers. A fenced attempt cannot start any more actions on that host.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +23,11 @@ from orchestrator.ports import Remote
 
 @dataclass(slots=True)
 class Fence:
-    """The fence of one attempt. ``records`` are the markers of each host that is settled."""
+    """The fencing state of one attempt.
+
+    Attributes:
+        records: The markers of each settled host, as they were when it was settled.
+    """
 
     plan: Plan
     attempt: str
@@ -27,39 +35,43 @@ class Fence:
     records: dict[str, list[ActionRecord]] = field(default_factory=dict)
 
     async def settle(self, hosts: Iterable[str]) -> dict[str, OrchestratorError]:
-        """Wait for older acts, fence older attempts and read the markers. Returns the errors by host."""
+        """Settle the hosts that are not settled yet, and return an error for each host where that failed."""
         names = [name for name in hosts if name not in self.records]
-        answers = await asyncio.gather(
+        results = await asyncio.gather(
             *(self.remotes[name].settle(self.plan.run, self.attempt, SETTLE_WAIT_S) for name in names)
         )
-        failed: dict[str, OrchestratorError] = {}
-        for name, settled in zip(names, answers, strict=True):
-            if settled.ok:
-                self.records[name] = list(settled.records)
-            elif settled.fenced_by:
-                failed[name] = self.fenced_by(name, settled.fenced_by)
-            elif settled.busy_with:
-                text = f"{name}: the step {settled.busy_with} is still running"
-                failed[name] = HaltedError(text, resume(self.plan.run))
+        errors: dict[str, OrchestratorError] = {}
+        for name, result in zip(names, results, strict=True):
+            if result.ok:
+                self.records[name] = list(result.records)
+            elif result.fenced_by:
+                errors[name] = self.fenced_by(name, result.fenced_by)
+            elif result.busy_with:
+                text = f"{name}: the step {result.busy_with} is still running"
+                errors[name] = HaltedError(text, resume(self.plan.run))
             else:
-                failed[name] = UnreachableError(f"{name}: {settled.failure}: {settled.detail}", resume(self.plan.run))
-        return failed
+                errors[name] = UnreachableError(f"{name}: {result.failure}: {result.detail}", resume(self.plan.run))
+        return errors
 
     async def refuse_fenced(self) -> None:
-        """Raises LockedError if a later attempt has taken over: then that attempt judges what failed."""
+        """Raise LockedError if a newer attempt has taken over the run.
+
+        In that case the newer attempt, not this one, decides how to handle a failure.
+        """
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(FENCE_LOOK_S):
                 hosts = self.plan.inventory.masters
-                found = await asyncio.gather(
+                newest_attempts = await asyncio.gather(
                     *(read_newest_attempt(self.remotes, host, self.plan.run) for host in hosts), return_exceptions=True
                 )
-                for host, attempt in zip(hosts, found, strict=True):
+                for host, attempt in zip(hosts, newest_attempts, strict=True):
                     if isinstance(attempt, str) and is_later(attempt, self.attempt):
                         raise self.fenced_by(host.name, attempt)
 
-    def fenced_by(self, host: str, newer: str) -> LockedError:
-        """The error of an attempt that a newer one has fenced on that host."""
-        return self.locked(f"{host}: {fenced(newer)}")
+    def fenced_by(self, host: str, newer_attempt: str) -> LockedError:
+        """Return the error which reports that a newer attempt has fenced this one on the host."""
+        return self.locked(f"{host}: {fenced(newer_attempt)}")
 
-    def locked(self, text: str) -> LockedError:
-        return LockedError(text, suggest_command("status", self.plan.run))
+    def locked(self, message: str) -> LockedError:
+        """Return a LockedError with this message that suggests running `status`."""
+        return LockedError(message, suggest_command("status", self.plan.run))

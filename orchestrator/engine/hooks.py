@@ -1,9 +1,11 @@
-"""Runs hooks on the laptop, or records the operator's confirmation of one whose result is unknown.
+"""Run hooks on the laptop, and record the operator's confirmation of a hook whose result is unknown.
 
-On a master a hook is an act like any other. On the laptop, markers keep another laptop from running it a second time:
-every master gets a begin marker before it begins, and an end marker with its exit status. A begin marker without an
-end marker means that the result is unknown: the laptop died or exited, or the hook was cut off. Then only the operator
-can continue. If a master cannot get the begin marker, the hook does not run, and the other masters get an end marker.
+A hook that runs on a master is an ordinary action. For a hook that runs on the laptop, markers keep another laptop from
+running it a second time. Every master gets a start marker before the hook starts, and an end marker with its exit
+status afterwards. If any master cannot get the start marker, the hook does not run and the others get an end marker.
+
+A start marker without an end marker means that the result is unknown: the laptop crashed or exited, or the hook was
+killed. The run then cannot continue without a decision by the operator.
 """
 
 from __future__ import annotations
@@ -21,17 +23,22 @@ from orchestrator.core.timeouts import FENCE_LOOK_S
 from orchestrator.engine.host_file import read_newest_attempt
 from orchestrator.ports import Clock, HostReadError, Remote
 
-_DID_NOT_RUN = 125
-"""The exit status of `env` if it fails itself."""
-_TRIES = 3
+_NOT_RUN_EXIT_CODE = 125
+"""Recorded for a hook that was never started. `env` uses the same exit status when it fails itself."""
+_MAX_TRIES = 3
 
 RunHere = Callable[[LocalHook, str], Awaitable[ActionOutcome]]
-"""Runs a hook's program on this laptop; the text is the step's name. If cancelled, it leaves the program running."""
+"""Runs a hook on the laptop, given the hook and its step's name. If it is cancelled, the hook keeps running."""
 
 
 @dataclass(frozen=True, slots=True)
 class Hooks:
-    """The hooks of one attempt. ``answers`` are the flags with which the operator confirms hooks as done."""
+    """The hook runner of one attempt.
+
+    Attributes:
+        run_locally: Runs a hook's command on the laptop.
+        confirmation_flags: The command-line options that the operator passed to confirm that hooks are done.
+    """
 
     plan: Plan
     attempt: str
@@ -41,58 +48,65 @@ class Hooks:
     answers: frozenset[str] = frozenset()
 
     async def run(self, step: Step, hook: LocalHook) -> ActionOutcome:
-        """Run a hook on this laptop, between its markers. If it was cut off, there is no end marker."""
-        begun = await self._tell(step, step.name + BEGUN, 0)
-        if begun.result is ActionResult.DONE:
-            begun = await self._is_ours()
-        if begun.result is not ActionResult.DONE:
-            await self._tell(step, step.name, _DID_NOT_RUN)
-            return begun
+        """Write the start marker, run the hook on the laptop, and write the end marker.
+
+        No end marker is written if the hook timed out or was killed.
+        """
+        start_outcome = await self._tell(step, step.name + BEGUN, 0)
+        if start_outcome.result is ActionResult.DONE:
+            start_outcome = await self._is_ours()
+        if start_outcome.result is not ActionResult.DONE:
+            await self._tell(step, step.name, _NOT_RUN_EXIT_CODE)
+            return start_outcome
         outcome = await self.run_here(hook, step.name)
         if outcome.exit_code is None or was_cut_off(outcome.exit_code):
             return replace(outcome, result=ActionResult.DIED)
-        told = await self._tell(step, step.name, outcome.exit_code)
-        if told.result is ActionResult.DONE:
+        end_outcome = await self._tell(step, step.name, outcome.exit_code)
+        if end_outcome.result is ActionResult.DONE:
             return outcome
-        return replace(
-            told, detail=f"it ended with exit status {outcome.exit_code}, but this could not be recorded: {told.detail}"
-        )
+        detail = f"it ended with exit status {outcome.exit_code}, but this could not be recorded: {end_outcome.detail}"
+        return replace(end_outcome, detail=detail)
 
     async def confirm(self, step: Step) -> ActionOutcome:
-        """Write the end marker of a hook that the operator confirms as done."""
+        """Write the end marker of a hook that the operator has confirmed as done."""
         if isinstance(step.act, LocalHook):
             return await self._tell(step, step.name, 0)
         return await self.remotes[step.host].run_action(step.name, self.attempt, Command(("true",)))
 
-    async def _tell(self, step: Step, name: str, code: int) -> ActionOutcome:
-        """Write a marker with that name and exit status on every master. The outcome is the first failure, if any."""
-        command = Command(("true",) if code == 0 else ("sh", "-c", f"exit {code}"))
+    async def _tell(self, step: Step, name: str, exit_code: int) -> ActionOutcome:
+        """Write a marker with this name and exit status on every master, and return the first failure or success."""
+        command = Command(("true",) if exit_code == 0 else ("sh", "-c", f"exit {exit_code}"))
         outcomes = await asyncio.gather(
             *(self.remotes[host].run_action(name, self.attempt, command) for host in self.plan.masters)
         )
         for host, outcome in zip(self.plan.masters, outcomes, strict=True):
-            if outcome.exit_code != code:
+            if outcome.exit_code != exit_code:
                 return replace(outcome, detail=f"{host}: {outcome.detail}" if host != step.host else outcome.detail)
         return ActionOutcome(ActionResult.DONE, 0)
 
     async def _is_ours(self) -> ActionOutcome:
-        """Ask whether this is still the newest attempt. While this laptop slept, another may have taken over, the
-        operator may have done the hook's work, and the masters may have started."""
-        for _ in range(_TRIES):
-            asked_at_s = self.clock.time()
-            newest = await asyncio.gather(*(self._newest(host) for host in self.plan.inventory.masters))
-            for host, found in zip(self.plan.masters, newest, strict=True):
-                if found != self.attempt:
-                    ended = ActionResult.FENCED if found else ActionResult.LOST
-                    return ActionOutcome(ended, detail=f"{host}: attempt {found or 'unknown'} is the newest there")
-            if self.clock.time() - asked_at_s < FENCE_LOOK_S:
+        """Return a successful outcome only if this is still the newest attempt on every master.
+
+        While this laptop was asleep, another one may have taken over, the operator may have done the hook's work by
+        hand, and the masters may have been started. Responses that took too long may be outdated, so they are retried.
+        """
+        for _ in range(_MAX_TRIES):
+            queried_at_s = self.clock.time()
+            newest_attempts = await asyncio.gather(
+                *(self._read_newest_attempt(host) for host in self.plan.inventory.masters)
+            )
+            for host, attempt in zip(self.plan.masters, newest_attempts, strict=True):
+                if attempt != self.attempt:
+                    result = ActionResult.FENCED if attempt else ActionResult.LOST
+                    return ActionOutcome(result, detail=f"{host}: attempt {attempt or 'unknown'} is the newest there")
+            if self.clock.time() - queried_at_s < FENCE_LOOK_S:
                 return ActionOutcome(ActionResult.DONE, 0)
         return ActionOutcome(
-            ActionResult.LOST, detail="the masters answer too slowly: another laptop may have taken over"
+            ActionResult.LOST, detail="the masters respond too slowly: another laptop may have taken over"
         )
 
-    async def _newest(self, host: Host) -> str:
-        """The newest attempt on that host; empty if the host does not say."""
+    async def _read_newest_attempt(self, host: Host) -> str:
+        """Return the newest attempt recorded on the host, or an empty string if it cannot be read."""
         try:
             return await read_newest_attempt(self.remotes, host, self.plan.run)
         except HostReadError:

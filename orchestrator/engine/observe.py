@@ -1,4 +1,4 @@
-"""Observes all hosts before planning: runs the looks and reads the views. Changes nothing on any host."""
+"""Gather the facts of all hosts before planning. This changes nothing on any host."""
 
 from __future__ import annotations
 
@@ -27,136 +27,154 @@ from orchestrator.errors import (
 from orchestrator.ports import Connections, WallClock
 
 STOPPED = (Role.MASTER, Role.API)
-"""The roles of hosts that a restore stops. All of these hosts must answer."""
+"""The roles of the hosts that a restore stops. All of these hosts must be reachable."""
 
 
-_LONGER = 5
-"""By which factor the suggested time limit exceeds the one that a slow host has missed."""
-_REFUSED = (Failure.LOGIN, Failure.SUDO)
+_TIMEOUT_FACTOR = 5
+"""After a timeout, the error suggests a time limit that is this many times longer."""
+_LOGIN_FAILURES = (Failure.LOGIN, Failure.SUDO)
 
 
 @dataclass(frozen=True, slots=True)
 class Seen:
-    """The views of the hosts that answered. ``silent`` are the others, with what they gave instead."""
+    """The result of querying the hosts.
+
+    Attributes:
+        facts_by_host: The facts of each host that responded.
+        unreachable: The failed output of each other host.
+    """
 
     views: dict[str, HostFacts] = field(default_factory=dict)
     silent: dict[str, Output] = field(default_factory=dict)
 
     @property
     def reasons(self) -> dict[str, str]:
-        """Why each of the silent hosts did not answer."""
+        """The reason why each unreachable host did not respond, by host name."""
         return {name: why_silent(output) for name, output in self.silent.items()}
 
     @property
     def slow(self) -> tuple[str, ...]:
-        """The silent hosts that are reachable, and took too long."""
+        """The hosts that could be contacted but did not respond within the time limit."""
         return tuple(name for name, output in self.silent.items() if output.failure is Failure.TIMEOUT)
 
     def refuse_silent(self, inventory: Inventory) -> None:
-        """Raises UnreachableError or LoginError if a host that a restore stops did not answer."""
+        """Raise UnreachableError or LoginError if a host that a restore stops did not respond."""
         refuse_silent({name: output for name, output in self.silent.items() if inventory.host(name).role in STOPPED})
 
 
 async def observe(
     inventory: Inventory,
-    opened: Connections,
+    connections: Connections,
     distro: Distro,
     scripts: Mapping[str, str],
     clock: WallClock,
     only: Collection[str] | None = None,
 ) -> Seen:
-    """Probe every host at once, or ``only`` these hosts."""
-    names = opened.hosts if only is None else opened.hosts.intersection(only)
+    """Gather the facts of all hosts concurrently, or only of the hosts named in ``only``."""
+    names = connections.hosts if only is None else connections.hosts.intersection(only)
     hosts = [host for host in inventory.hosts if host.name in names and host.role is not Role.SKIPPED]
-    answers = await asyncio.gather(*(_look_at(host, opened, distro, scripts, clock) for host in hosts))
-    views: dict[str, HostFacts] = {}
-    silent: dict[str, Output] = {}
-    for host, answer in zip(hosts, answers, strict=True):
-        if isinstance(answer, HostFacts):
-            views[host.name] = answer
+    results = await asyncio.gather(*(_gather_facts(host, connections, distro, scripts, clock) for host in hosts))
+    facts_by_host: dict[str, HostFacts] = {}
+    unreachable: dict[str, Output] = {}
+    for host, result in zip(hosts, results, strict=True):
+        if isinstance(result, HostFacts):
+            facts_by_host[host.name] = result
         else:
-            silent[host.name] = answer
-    return Seen(await _without_newborn(views, opened, scripts), silent)
+            unreachable[host.name] = result
+    return Seen(await _mark_new_clusters(facts_by_host, connections, scripts), unreachable)
 
 
-async def _without_newborn(
-    views: dict[str, HostFacts], opened: Connections, scripts: Mapping[str, str]
+async def _mark_new_clusters(
+    facts_by_host: dict[str, HostFacts], connections: Connections, scripts: Mapping[str, str]
 ) -> dict[str, HostFacts]:
-    """Ask the masters about members that may have begun a cluster of their own: nearly always there is none."""
-    asked = list(doubts(views))
-    answers = await asyncio.gather(
-        *(opened.look(doubt.other, doubt.look.command(scripts[doubt.look.file])) for doubt in asked)
+    """Detect etcd members that have bootstrapped a new cluster of their own, and drop their live status.
+
+    A suspect member is checked with a query to another master. Usually there is no suspect, so no query is sent.
+    """
+    checks = list(doubts(facts_by_host))
+    results = await asyncio.gather(
+        *(connections.look(check.other, check.look.command(scripts[check.look.file])) for check in checks)
     )
-    newborn = {doubt.host for doubt, output in zip(asked, answers, strict=True) if output.text.strip() == "no"}
-    return without_newborn(views, newborn)
+    newborn = {check.host for check, output in zip(checks, results, strict=True) if output.text.strip() == "no"}
+    return without_newborn(facts_by_host, newborn)
 
 
-def refuse_silent(failures: Mapping[str, Output], remedy: str | None = None, following: NextStep | None = None) -> None:
-    """Raises UnreachableError or LoginError for the hosts that do not answer, with all their names.
+def refuse_silent(failures: Mapping[str, Output], remedy: str | None = None, next_step: NextStep | None = None) -> None:
+    """Raise one error that names every host in ``failures``. Do nothing if there are no failures.
 
-    Without a ``remedy`` it is the one for what has failed. What a host key needs stands in its own text.
+    The error is a LoginError if every host refused the login or sudo, and an UnreachableError otherwise. The default
+    ``remedy`` depends on the kind of failure. A host key failure gets none, because its message already has the advice.
     """
     if not failures:
         return
-    texts = [_named(name, why_silent(output)) for name, output in failures.items()]
-    text = texts[0] if len(texts) == 1 else one_per_line(f"cannot examine {len(texts)} hosts", texts)
-    refused = [output for output in failures.values() if output.failure in _REFUSED]
-    error: type[OrchestratorError] = LoginError if len(refused) == len(failures) else UnreachableError
+    messages = [_with_host_prefix(name, why_silent(output)) for name, output in failures.items()]
+    message = messages[0] if len(messages) == 1 else one_per_line(f"cannot examine {len(messages)} hosts", messages)
+    refused = [output for output in failures.values() if output.failure in _LOGIN_FAILURES]
+    error_class: type[OrchestratorError] = LoginError if len(refused) == len(failures) else UnreachableError
     if all(output.failure is Failure.TIMEOUT for output in failures.values()):
         limit_s = max(LOOK_S, *(output.limit_s for output in failures.values()))
-        raise error(with_advice(text, SLOW_REMEDY), suggest_retry("--host-timeout", f"{_LONGER * limit_s:.0f}"))
+        raise error_class(
+            with_advice(message, SLOW_REMEDY), suggest_retry("--host-timeout", f"{_TIMEOUT_FACTOR * limit_s:.0f}")
+        )
     if remedy is None:
-        silent = any(output.failure not in (*_REFUSED, Failure.HOST_KEY) for output in failures.values())
-        remedy = SILENT_REMEDY if silent else REFUSED_REMEDY if refused else ""
-    raise error(with_advice(text, remedy) if remedy else text, following or suggest_command("check"))
+        if any(output.failure not in (*_LOGIN_FAILURES, Failure.HOST_KEY) for output in failures.values()):
+            remedy = SILENT_REMEDY
+        else:
+            remedy = REFUSED_REMEDY if refused else ""
+    raise error_class(with_advice(message, remedy) if remedy else message, next_step or suggest_command("check"))
 
 
 def why_silent(output: Output) -> str:
-    """Why a host did not answer, in words."""
+    """Return a readable reason why a host did not respond."""
     return output.detail or str(output.failure)
 
 
-def _named(host: str, detail: str) -> str:
+def _with_host_prefix(host: str, detail: str) -> str:
     return detail if detail.startswith(host) else f"{host}: {detail}"
 
 
-async def _look_at(
-    host: Host, opened: Connections, distro: Distro, scripts: Mapping[str, str], clock: WallClock
+async def _gather_facts(
+    host: Host, connections: Connections, distro: Distro, scripts: Mapping[str, str], clock: WallClock
 ) -> HostFacts | Output:
-    if host.name in opened.failures:
-        return opened.failures[host.name]
-    remote = opened.remotes[host.name]
+    """Return the facts of one host, or the failed output if they cannot be gathered."""
+    if host.name in connections.failures:
+        return connections.failures[host.name]
+    remote = connections.remotes[host.name]
     before = clock.time()
     script = distro.look_at_host(host)
     output = await remote.query(script.command(scripts[script.file]))
     facts = parse_facts(output.text)
     if output.exit_code != 0 or not facts:
-        return _without_answer(output)
-    view = distro.read_host(host, facts, _offset(facts, before, clock.time()))
-    volume = distro.look_at_volume(host, view) if host.role is not Role.WORKER else None
-    if volume is None:
-        return view
-    output = await remote.query(volume.command(scripts[volume.file]))
+        return _as_failure(output)
+    host_facts = distro.read_host(host, facts, _offset(facts, before, clock.time()))
+    volume_script = distro.look_at_volume(host, host_facts) if host.role is not Role.WORKER else None
+    if volume_script is None:
+        return host_facts
+    output = await remote.query(volume_script.command(scripts[volume_script.file]))
     if output.exit_code != 0:
-        return _without_answer(output)
-    return distro.read_volume(view, parse_facts(output.text))
+        return _as_failure(output)
+    return distro.read_volume(host_facts, parse_facts(output.text))
 
 
 FACTS = {"lib/host_facts.sh": "clock_first clock_last"}
 
 
 def _offset(facts: dict[str, str], before: float, after: float) -> float:
-    """Seconds that the host's clock is ahead, at least: it was read twice between our two readings."""
+    """Return by how many seconds the host's clock is certainly ahead of the laptop's (negative if it is behind).
+
+    The host read its clock twice between the laptop's readings ``before`` and ``after``, which bounds the offset on
+    both sides. The result is the value closest to zero within these bounds, or NaN if the host reported no time.
+    """
     try:
-        most = float(facts["clock_first"]) - before
-        least = float(facts["clock_last"]) - after
+        upper_bound = float(facts["clock_first"]) - before
+        lower_bound = float(facts["clock_last"]) - after
     except (KeyError, ValueError):
         return math.nan
-    return max(least, 0.0) + min(most, 0.0)
+    return max(lower_bound, 0.0) + min(upper_bound, 0.0)
 
 
-def _without_answer(output: Output) -> Output:
+def _as_failure(output: Output) -> Output:
     if output.failure:
         return output
-    said = output.stderr.decode("utf-8", "replace").strip() or f"exit {output.exit_code}"
-    return Output(None, failure=Failure.UNREACHABLE, detail=f"cannot examine the host: {said}")
+    reason = output.stderr.decode("utf-8", "replace").strip() or f"exit {output.exit_code}"
+    return Output(None, failure=Failure.UNREACHABLE, detail=f"cannot examine the host: {reason}")

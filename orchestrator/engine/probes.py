@@ -1,4 +1,7 @@
-"""Asks hosts a probe's question: once, or until the answer is yes."""
+"""Run probes, either once or repeatedly until they succeed.
+
+A probe consists of read-only queries to hosts, and a judge that turns their output into a verdict.
+"""
 
 from __future__ import annotations
 
@@ -18,8 +21,12 @@ from orchestrator.ports import Clock, Remote
 
 @dataclass(frozen=True, slots=True)
 class Prober:
-    """The looks of one attempt at a plan. ``answered`` are answers that came with the end of a host's step, and when:
-    they count once, and only while they are recent."""
+    """The runner for the probes of one attempt.
+
+    Attributes:
+        prefetched: For each host, a query that ran in the same remote call as a step, with its output and the time of
+            its arrival. Such output is used at most once, and only while it is recent.
+    """
 
     plan: Plan
     remotes: Mapping[str, Remote]
@@ -28,55 +35,68 @@ class Prober:
     answered: dict[str, tuple[Query, Output, float]] = field(default_factory=dict)
 
     async def look(self, probe: Probe) -> ProbeVerdict:
-        """Run every look of the probe at once, and judge the answers."""
-        outputs = await asyncio.gather(*(self._ask(look) for look in probe.looks))
+        """Run all queries of the probe concurrently, and return the judge's verdict."""
+        outputs = await asyncio.gather(*(self._run_query(query) for query in probe.looks))
         verdict = judge(probe, outputs, hashed=not probe.in_turn)
-        return await self._hash_in_turn(probe) if probe.in_turn and verdict.answer is Answer.YES else verdict
+        return await self._hash_one_by_one(probe) if probe.in_turn and verdict.answer is Answer.YES else verdict
 
-    async def _hash_in_turn(self, probe: Probe) -> ProbeVerdict:
-        """Hash one member at a time, at the first one's newest revision. The others keep a quorum for writes."""
+    async def _hash_one_by_one(self, probe: Probe) -> ProbeVerdict:
+        """Hash the etcd members one at a time, all at the first member's latest revision.
+
+        Hashing blocks a member's writes, so the others must remain free to form a quorum.
+        """
         outputs: list[Output] = []
         revision = 0
-        for look in probe.looks:
-            assert isinstance(look.call, Script)
-            call = look.call.model_copy(update={"values": {**look.call.values, "hash_at": str(revision)}})
-            outputs.append(await self.remotes[look.host].query(self.plan.command(call)))
-            revision = revision or next((answer.revision for answer in read_answers(outputs[-1].text).hashes), 0)
+        for query in probe.looks:
+            assert isinstance(query.call, Script)
+            call = query.call.model_copy(update={"values": {**query.call.values, "hash_at": str(revision)}})
+            outputs.append(await self.remotes[query.host].query(self.plan.command(call)))
+            revision = revision or next((entry.revision for entry in read_answers(outputs[-1].text).hashes), 0)
         verdict = judge(probe, outputs)
         hashes = {
-            (answer.revision, answer.compacted_revision, answer.hash_kv)
+            (entry.revision, entry.compacted_revision, entry.hash_kv)
             for output in outputs
-            for answer in read_answers(output.text).hashes
+            for entry in read_answers(output.text).hashes
         }
-        differ = len({hashed[:2] for hashed in hashes}) < len(hashes)  # waiting does not change the past
-        return replace(verdict, answer=Answer.WRONG) if differ and verdict.answer is Answer.NO else verdict
+        # Two different hashes for the same revision and compaction point are final: waiting cannot change them.
+        has_conflict = len({(at, compacted) for at, compacted, _ in hashes}) < len(hashes)
+        return replace(verdict, answer=Answer.WRONG) if has_conflict and verdict.answer is Answer.NO else verdict
 
-    def keep(self, look: Query | None, answer: Output | None) -> None:
-        """Keep an answer that came with the end of a step."""
-        if look and answer:
-            self.answered[look.host] = look, answer, self.clock.monotonic()
+    def keep(self, query: Query | None, output: Output | None) -> None:
+        """Remember the output of a query that ran in the same remote call as a step."""
+        if query and output:
+            self.answered[query.host] = query, output, self.clock.monotonic()
 
-    async def _ask(self, look: Query) -> Output:
-        match self.answered.pop(look.host, None):
-            case (asked, answer, at_s) if asked == look and self.clock.monotonic() - at_s < ASKED_WITHIN_S:
-                return answer
-        return await self.remotes[look.host].query(self.plan.command(look.call))
+    async def _run_query(self, query: Query) -> Output:
+        match self.answered.pop(query.host, None):
+            case (cached, output, at_s) if cached == query and self.clock.monotonic() - at_s < ASKED_WITHIN_S:
+                return output
+        return await self.remotes[query.host].query(self.plan.command(query.call))
 
     async def poll(
-        self, probe: Probe, seen: Callable[[ProbeVerdict], None], since: float | None = None
+        self, probe: Probe, on_poll: Callable[[ProbeVerdict], None], since: float | None = None
     ) -> ProbeVerdict:
-        """Look until the answer has been yes for ``dwell_s``, is wrong, or ``wait_s`` is over. ``since`` is when an
-        earlier probe has seen the same."""
+        """Repeat a probe and return its final verdict.
+
+        Polling stops when the answer has been YES for ``probe.dwell_s``, when it is WRONG (which waiting cannot fix),
+        when ``probe.wait_s`` has passed without a YES, or when a stop is requested.
+
+        ``on_poll`` is called with each verdict before the final one. ``since`` is the monotonic time at which an
+        earlier probe saw the same condition hold; the dwell time then counts from there.
+        """
         deadline = self.clock.monotonic() + probe.wait_s
         while True:
             verdict = await self.look(probe)
             now = self.clock.monotonic()
-            since = (since if since is not None else now) if verdict.answer is Answer.YES else None
+            if verdict.answer is not Answer.YES:
+                since = None
+            elif since is None:
+                since = now
             if since is not None and now - since >= probe.dwell_s:
                 return verdict
-            given_up = self.stop.requested or (since is None and now >= deadline)
-            if verdict.answer is Answer.WRONG or given_up:
+            should_give_up = self.stop.requested or (since is None and now >= deadline)
+            if verdict.answer is Answer.WRONG or should_give_up:
                 return verdict
-            seen(verdict)
-            left_s = probe.poll_s if since is None else probe.dwell_s - (now - since)
-            await self.clock.sleep(min(probe.poll_s, left_s))
+            on_poll(verdict)
+            remaining_s = probe.poll_s if since is None else probe.dwell_s - (now - since)
+            await self.clock.sleep(min(probe.poll_s, remaining_s))

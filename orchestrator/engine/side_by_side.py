@@ -1,4 +1,4 @@
-"""Work on several hosts at once."""
+"""Run work on several hosts concurrently, optionally with staggered starts."""
 
 from __future__ import annotations
 
@@ -8,22 +8,25 @@ from typing import Any, TypeVar
 
 from orchestrator.ports import Clock
 
-Work = TypeVar("Work")
-End = TypeVar("End")
+_Item = TypeVar("_Item")
+_Result = TypeVar("_Result")
 
 
 async def side_by_side(
-    pieces: Iterable[Work], do: Callable[[Work], Awaitable[End]], clock: Clock, apart_s: float = 0.0
-) -> list[End]:
-    """Does all pieces, and returns their ends in the same order. With ``apart_s``, each begins when the former has
-    ended, or after that many seconds. Raises what the first piece raises; then no further piece begins."""
-    running: list[asyncio.Future[End]] = []
-    for piece in pieces:
-        running.append(asyncio.ensure_future(do(piece)))
-        if apart_s:
-            pause = asyncio.ensure_future(clock.sleep(apart_s))
-            both: set[asyncio.Future[Any]] = {running[-1], pause}
-            await asyncio.wait(both, return_when=asyncio.FIRST_COMPLETED)
+    items: Iterable[_Item], run: Callable[[_Item], Awaitable[_Result]], clock: Clock, stagger_s: float = 0.0
+) -> list[_Result]:
+    """Call ``run`` for all items concurrently, and return the results in the order of the items.
+
+    With ``stagger_s``, each call starts when the previous one has finished or that many seconds have passed, whichever
+    comes first. If the previous call fails during that wait, no more calls start. The first exception is propagated.
+    """
+    running: list[asyncio.Future[_Result]] = []
+    for item in items:
+        running.append(asyncio.ensure_future(run(item)))
+        if stagger_s:
+            pause = asyncio.ensure_future(clock.sleep(stagger_s))
+            awaited: set[asyncio.Future[Any]] = {running[-1], pause}
+            await asyncio.wait(awaited, return_when=asyncio.FIRST_COMPLETED)
             pause.cancel()
             if running[-1].done() and running[-1].exception():
                 break

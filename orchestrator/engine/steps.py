@@ -1,4 +1,4 @@
-"""Carries out steps on their hosts: looks, acts, and looks again."""
+"""Run steps on their hosts: check whether a step is needed, perform its action, and verify the effect."""
 
 from __future__ import annotations
 
@@ -27,14 +27,20 @@ from orchestrator.engine.probes import Prober
 from orchestrator.ports import Clock
 
 HOOK_LINES = 20
-"""The number of last lines that are shown of a hook that did not succeed."""
+"""How many lines from the end of a failed hook's output are shown."""
 
 
 @dataclass(slots=True)
 class StepRunner:
-    """Runs the steps of one attempt. ``log`` writes to the journal. ``time_has_passed``: since the barrier that showed
-    what a step requires, so that it must be looked at again. ``progress`` has this attempt's steps as
-    markers, so that the end of the run is known without asking the hosts."""
+    """The runner for the steps of one attempt.
+
+    Attributes:
+        log: Writes an event to the journal.
+        must_recheck: Whether the hosts may have changed since the last barrier, because the run was resumed or paused.
+            If so, the preconditions of steps are probed again.
+        progress: The steps that this attempt has started or finished, by host, in the same form as the hosts' markers.
+            The final state of the run is therefore known without querying the hosts.
+    """
 
     acting: ActionRunner
     looks: Prober
@@ -46,99 +52,111 @@ class StepRunner:
     progress: dict[str, list[ActionRecord]] = field(default_factory=dict)
 
     async def chain(self, steps: Sequence[Step], phase: Phase) -> list[StepEnd]:
-        """Run steps of a phase one after another, up to the first that fails and is not optional."""
-        ends: list[StepEnd] = []
-        while len(ends) < len(steps) and not self.looks.stop.requested:
-            left = steps[len(ends) :]
-            together = travel_together(left, self.fence.records, time_has_passed=self.time_has_passed)
-            ends += await self.run(*left[:together], phase=phase)
-            if not ends[-1].ok and not is_optional(ends[-1].step):
+        """Run steps in order, stopping after the first failure of a step that is not optional."""
+        results: list[StepEnd] = []
+        while len(results) < len(steps) and not self.looks.stop.requested:
+            remaining = steps[len(results) :]
+            batch_size = travel_together(remaining, self.fence.records, time_has_passed=self.time_has_passed)
+            results += await self.run(*remaining[:batch_size], phase=phase)
+            if not results[-1].ok and not is_optional(results[-1].step):
                 break
-        return ends
+        return results
 
     async def run(self, *steps: Step, phase: Phase) -> list[StepEnd]:
-        """Look, act, look again. A step that is already done is not repeated. Several steps travel together: they need
-        no look between them, and the next look at their host travels with them.
+        """Run one step or a batch of steps, and return their results. A step that is already done is not repeated.
 
-        If nothing can have done it yet, there is no look before it: while the cluster is down, a look is outage.
+        A batch consists of steps on one host that need no probe between them. It is sent in a single remote call,
+        together with the next query for that host.
+
+        A step that cannot have run yet is not probed beforehand, because every round trip prolongs the outage.
         """
         first = steps[0]
-        past = judge_past(first, records_of(first, self.fence.records))
-        confirmed = is_confirmed(first, past, self.acting.hooks.answers)
-        if end := await self._before(first, past, confirmed=confirmed):
-            return [end]
+        history = judge_past(first, records_of(first, self.fence.records))
+        confirmed = is_confirmed(first, history, self.acting.hooks.answers)
+        if result := await self._check_before_action(first, history, confirmed=confirmed):
+            return [result]
         for step in steps:
-            self._begins(step)
+            self._start(step)
         if confirmed:
             outcomes: Sequence[ActionOutcome] = [await self.acting.hooks.confirm(first)]
         else:
-            look = look_after(steps[-1], phase)
-            outcomes = await self.acting.act_all(steps, look)
-            self.looks.keep(look, outcomes[-1].query_output)
-        return [await self._after(step, outcome) for step, outcome in zip(steps, outcomes, strict=False)]
+            query = look_after(steps[-1], phase)
+            outcomes = await self.acting.act_all(steps, query)
+            self.looks.keep(query, outcomes[-1].query_output)
+        return [await self._check_outcome(step, outcome) for step, outcome in zip(steps, outcomes, strict=False)]
 
-    def _begins(self, step: Step) -> None:
-        self._record(step, ActionState.RUNNING)
+    def _start(self, step: Step) -> None:
+        self._record_progress(step, ActionState.RUNNING)
         self.log("step-started", step=step.id, attempt=self.acting.attempt)
         self.acting.reporter.step(step.host, step.id, "acting", step.title)
         if self.result.stopped_at_s is None and starts_outage(step):
             self.result.stopped_at_s = self.clock.monotonic()
 
-    async def _after(self, step: Step, outcome: ActionOutcome) -> StepEnd:
-        """The end of a step that has acted."""
-        self._tell_of_hook(step, outcome)
+    async def _check_outcome(self, step: Step, outcome: ActionOutcome) -> StepEnd:
+        """Return the result of a step whose action has run, after waiting for its effect if the plan asks for that."""
+        self._report_hook_output(step, outcome)
         if outcome.result is ActionResult.FENCED:
             raise self.fence.locked(f"{step.host}: {outcome.detail}")
         if isinstance(step.act, Reboot):
-            pass  # the connection and the marker are lost with the reboot: a look decides
+            pass  # a reboot loses the connection and the marker, so only the probe below can tell the result
         elif outcome.result is not ActionResult.DONE:
-            return self._ended(StepEnd.failed(step, outcome), "failed")
-        self._record(step, ActionState.ENDED, 0)
+            return self._finish(StepEnd.failed(step, outcome), "failed")
+        self._record_progress(step, ActionState.ENDED, 0)
         if step.done_if and step.done_if.wait_s:
-            verdict = await self.looks.poll(step.done_if, lambda seen: self._waiting(step, seen))
+            verdict = await self.looks.poll(step.done_if, lambda interim: self._report_waiting(step, interim))
             if verdict.answer is not Answer.YES:
-                return self._ended(StepEnd.refused(step, verdict, outcome), "failed")
-        return self._ended(StepEnd(step, ok=True, outcome=outcome), "done")
+                return self._finish(StepEnd.refused(step, verdict, outcome), "failed")
+        return self._finish(StepEnd(step, ok=True, outcome=outcome), "done")
 
-    async def _before(self, step: Step, past: Before, *, confirmed: bool) -> StepEnd | None:
-        """The end of a step that is already done, not needed, or not possible; None if it must act."""
+    async def _check_before_action(self, step: Step, history: Before, *, confirmed: bool) -> StepEnd | None:
+        """Return the result of a step that is already done, not needed or not possible, or None if it must run."""
         if step.repairs and not self.time_has_passed:
             return StepEnd(step, ok=True)
-        if step.done_if and (self.time_has_passed or past is not Before.NEVER):
+        if step.done_if and (self.time_has_passed or history is not Before.NEVER):
             verdict = await self.looks.look(step.done_if)
             if verdict.answer is Answer.YES:
-                return self._ended(StepEnd(step, ok=True), "already")
+                return self._finish(StepEnd(step, ok=True), "already")
             if verdict.answer is Answer.WRONG:
-                return self._ended(StepEnd.refused(step, verdict), "failed")
-        elif past is Before.DONE:
-            return self._ended(StepEnd(step, ok=True), "already")
-        if not confirmed and (reason := refusal(step, past)):
-            return self._ended(StepEnd(step, False, Answer.NO, reason), "failed")
-        if step.requires and self.time_has_passed and past is not Before.DONE:
+                return self._finish(StepEnd.refused(step, verdict), "failed")
+        elif history is Before.DONE:
+            return self._finish(StepEnd(step, ok=True), "already")
+        if not confirmed and (reason := refusal(step, history)):
+            return self._finish(StepEnd(step, False, Answer.NO, reason), "failed")
+        if step.requires and self.time_has_passed and history is not Before.DONE:
             verdict = await self.looks.look(step.requires)
             if verdict.answer is not Answer.YES:
-                return self._ended(StepEnd.refused(step, verdict), "failed")
+                return self._finish(StepEnd.refused(step, verdict), "failed")
         return None
 
-    def _tell_of_hook(self, step: Step, outcome: ActionOutcome) -> None:
-        """Show the last lines that a hook has printed, if it did not succeed."""
+    def _report_hook_output(self, step: Step, outcome: ActionOutcome) -> None:
+        """Write a hook's output to the journal, and show its last lines if the hook failed."""
         if isinstance(step.act, Hook | LocalHook):
             self.log("hook", step=step.id, attempt=self.acting.attempt, exit_code=outcome.exit_code, output=outcome.log)
-            for line in outcome.log.splitlines()[-HOOK_LINES:] if outcome.result is not ActionResult.DONE else ():
-                self.acting.reporter.note(f"{step.name} {step.host}: {line}")
+            if outcome.result is not ActionResult.DONE:
+                for line in outcome.log.splitlines()[-HOOK_LINES:]:
+                    self.acting.reporter.note(f"{step.name} {step.host}: {line}")
 
-    def _record(self, step: Step, state: ActionState, exit_code: int | None = None) -> None:
+    def _record_progress(self, step: Step, state: ActionState, exit_code: int | None = None) -> None:
         record = ActionRecord(step.name, number(self.acting.attempt), state, exit_code)
         self.progress.setdefault(step.host, []).append(record)
 
-    def _ended(self, end: StepEnd, state: str) -> StepEnd:
+    def _finish(self, result: StepEnd, state: str) -> StepEnd:
+        """Log and report a step's result, and set its ``is_repeat`` if an earlier attempt has tried the step."""
         if state == "already":
-            self._record(end.step, ActionState.ENDED, 0)
-        self.log("step-ended", step=end.step.id, attempt=self.acting.attempt, ok=end.ok, state=state, reason=end.reason)
-        self.acting.reporter.step(end.step.host, end.step.id, state, end.reason)
-        past = judge_past(end.step, records_of(end.step, self.fence.records))
-        was_refused = end.outcome is None and end.answer is Answer.NO  # by a state that an earlier attempt has left
-        return replace(end, is_repeat=was_refused or past in (Before.DONE, Before.FAILED))
+            self._record_progress(result.step, ActionState.ENDED, 0)
+        self.log(
+            "step-ended",
+            step=result.step.id,
+            attempt=self.acting.attempt,
+            ok=result.ok,
+            state=state,
+            reason=result.reason,
+        )
+        self.acting.reporter.step(result.step.host, result.step.id, state, result.reason)
+        history = judge_past(result.step, records_of(result.step, self.fence.records))
+        # A step that was refused without running is blocked by the state that an earlier attempt left.
+        was_refused = result.outcome is None and result.answer is Answer.NO
+        return replace(result, is_repeat=was_refused or history in (Before.DONE, Before.FAILED))
 
-    def _waiting(self, step: Step, verdict: ProbeVerdict) -> None:
+    def _report_waiting(self, step: Step, verdict: ProbeVerdict) -> None:
         self.acting.reporter.step(step.host, step.id, "waiting", "; ".join(dict.fromkeys(verdict.reasons.values())))

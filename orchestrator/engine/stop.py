@@ -1,4 +1,4 @@
-"""Why a run starts no new steps, and the last signal, which decides the exit code of an interrupted command."""
+"""Track requests to stop a run, and the last signal, which determines the exit code of an interrupted command."""
 
 from __future__ import annotations
 
@@ -12,9 +12,12 @@ _last_signal, _during_a_run = 0, False
 
 @dataclass(slots=True)
 class Stop:
-    """Set by the first signal, or by a full disk on the laptop: no new steps start, and running ones finish.
+    """A request to start no new steps and let the running ones finish.
 
-    Before a run has begun, no step is running, and a signal ends the command at once.
+    Attributes:
+        signal_number: The first signal that was received, or 0.
+        is_graceful: Whether a run has started. Before that no step is running, so a signal exits the command at once.
+        disk_error: The error message if the journal could not be written, usually because the laptop's disk is full.
     """
 
     signal_number: int = 0
@@ -23,6 +26,7 @@ class Stop:
 
     @property
     def requested(self) -> bool:
+        """Whether a signal or a disk error has requested a stop."""
         return bool(self.signal_number or self.disk)
 
 
@@ -33,10 +37,10 @@ def record_signal(number: int, *, during_a_run: bool = False) -> None:
 
 
 def interrupted_a_run() -> bool:
-    """Return whether a plan was running at the last signal. Only then is there something to resume."""
+    """Return whether a plan was running when the last signal arrived. Only then is there something to resume."""
     return _during_a_run
 
 
 def interruption(message: str, next_step: NextStep | None = None) -> InterruptedRunError:
-    """Return the error for the last signal, or for Ctrl-C if none is recorded. The default next step is a retry."""
+    """Return the error for the last signal, or for SIGINT if none is recorded. The default next step is a retry."""
     return InterruptedRunError(message, next_step or suggest_retry(), signal_number=_last_signal or signal.SIGINT)

@@ -1,4 +1,7 @@
-"""Goes on without a master that does not keep up with the others: `core.plans.late` says when that is safe."""
+"""Continue a run without masters that do not keep up with the others.
+
+A master that is skipped is called late, and a later `resume` restores it. `core.plans.late` decides when that is safe.
+"""
 
 from __future__ import annotations
 
@@ -26,12 +29,19 @@ from orchestrator.core.timeouts import LATE_POLL_S, LATE_S, OVERDUE_S
 from orchestrator.errors import HaltedError
 from orchestrator.ports import Clock, Remote, Reporter
 
-Done = TypeVar("Done")
+_Result = TypeVar("_Result")
 
 
 @dataclass(slots=True)
 class Stragglers:
-    """The late masters of one attempt: ``hosts``. Of others, the operator is told once how to go on without them."""
+    """The tracker for the late masters of one attempt.
+
+    The inventory's policy decides what happens to a master that falls behind. Either it is skipped automatically, or
+    the operator is told once how to continue without it.
+
+    Attributes:
+        hosts: The masters that are being skipped.
+    """
 
     plan: Plan
     attempt: str
@@ -39,116 +49,127 @@ class Stragglers:
     reporter: Reporter
     clock: Clock
     hosts: frozenset[str]
-    _told: frozenset[str] = frozenset()
-    _recorded: frozenset[str] = frozenset()
-    _up: frozenset[str] = frozenset()  # masters whose member is proven
+    _advised: frozenset[str] = frozenset()  # masters that the operator was last told how to skip
+    _recorded: frozenset[str] = frozenset()  # late masters that are recorded on the other masters
+    _started: frozenset[str] = frozenset()  # masters whose restored etcd member is running and proven
 
     async def after_pause(self, phase: Phase) -> None:
-        """Leave the masters that fell silent during a pause: the first step of every other master asks them."""
-        if self._applies(phase) and all(map(can_wait, phase.steps)) and self._decides:
-            await self._leave_silent(self.plan.masters)
+        """Skip the masters that became unreachable during a pause, if the policy allows it.
+
+        This must happen before the phase starts, because the first step of every other master queries them.
+        """
+        if self._applies(phase) and all(map(can_wait, phase.steps)) and self._skips_automatically:
+            await self._skip_unreachable(self.plan.masters)
 
     async def chain(
         self, phase: Phase, steps: Sequence[Step], run: Callable[[], Coroutine[Any, Any, list[StepEnd]]]
     ) -> Sequence[StepEnd]:
-        """The ends of a host's steps, which ``run`` carries out; none if the run goes on without that host."""
+        """Call ``run`` to execute one host's steps, and return their results. A skipped host has no results."""
         hosts = frozenset(step.host for step in steps)
         if not hosts.isdisjoint(self.hosts):
             return ()
         if not self._applies(phase) or not all(map(can_wait, steps)):
             return await run()
-        ends = await self.wait_or_skip_stragglers(phase, hosts, run())
-        if not ends:
+        results = await self.wait_or_skip_stragglers(phase, hosts, run())
+        if not results:
             return ()
-        if ends[-1].ok:
-            self._up |= {end.step.host for end in ends if end.step.in_turn}
-            return ends
-        if not self._decides:
-            return ends
-        has_failed = ends[-1].act_failed and self._leave(hosts, f"has failed ({ends[-1]})")
-        return () if has_failed or await self._leave_silent(hosts) else ends
+        if results[-1].ok:
+            self._started |= {result.step.host for result in results if result.step.in_turn}
+            return results
+        if not self._skips_automatically:
+            return results
+        has_failed = results[-1].act_failed and self._try_skip(hosts, f"has failed ({results[-1]})")
+        return () if has_failed or await self._skip_unreachable(hosts) else results
 
     async def wait_or_skip_stragglers(
-        self, phase: Phase, hosts: Collection[str], work: Coroutine[Any, Any, Done]
-    ) -> Done | None:
-        """The result of work on these hosts. None if the run goes on without one of them: then the work is left."""
+        self, phase: Phase, hosts: Collection[str], work: Coroutine[Any, Any, _Result]
+    ) -> _Result | None:
+        """Await work on these hosts and return its result.
+
+        If one of the hosts is skipped in the meantime, cancel the work and return None.
+        """
         if not self._applies(phase):
             return await work
-        task, watch = asyncio.ensure_future(work), asyncio.ensure_future(self._until_one_is_left(hosts))
-        both: set[asyncio.Future[Any]] = {task, watch}
+        task, watch = asyncio.ensure_future(work), asyncio.ensure_future(self._wait_until_one_is_skipped(hosts))
+        awaited: set[asyncio.Future[Any]] = {task, watch}
         try:
-            await asyncio.wait(both, return_when=asyncio.FIRST_COMPLETED)
+            await asyncio.wait(awaited, return_when=asyncio.FIRST_COMPLETED)
             return task.result() if task.done() else watch.result()
         finally:
             task.cancel()
             watch.cancel()
 
     def _applies(self, phase: Phase) -> bool:
+        """Return whether the plan allows late masters in this phase."""
         return phase.by_quorum and may_go_on(self.plan, self.plan.masters)
 
     @property
-    def _decides(self) -> bool:
-        """Whether the run goes on without asking the operator."""
+    def _skips_automatically(self) -> bool:
+        """Whether the policy is to skip a master without asking the operator."""
         return self.plan.inventory.policies.late_master is LateMaster.QUORUM
 
-    async def _until_one_is_left(self, hosts: Collection[str]) -> None:
+    async def _wait_until_one_is_skipped(self, hosts: Collection[str]) -> None:
+        """Watch the hosts, and return once one has been skipped for being unreachable or too slow to start etcd."""
         overdue_at_s = None
         while True:
-            await self.clock.sleep(LATE_POLL_S if self._decides else LATE_S)
-            if await self._leave_silent(hosts):
+            await self.clock.sleep(LATE_POLL_S if self._skips_automatically else LATE_S)
+            if await self._skip_unreachable(hosts):
                 return
-            if may_go_on(self.plan, self._up) and (slow := self._awaited(hosts) - self._up):
+            if may_go_on(self.plan, self._started) and (slow := self._active_masters(hosts) - self._started):
                 overdue_at_s = overdue_at_s or self.clock.monotonic() + OVERDUE_S
-                why = f"has no member yet, {OVERDUE_S:g} s after the others"
-                if self.clock.monotonic() >= overdue_at_s and self._leave(slow, why):
+                reason = f"has no running etcd member {OVERDUE_S:g} s after the others"
+                if self.clock.monotonic() >= overdue_at_s and self._try_skip(slow, reason):
                     return
 
-    def _awaited(self, hosts: Collection[str]) -> frozenset[str]:
+    def _active_masters(self, hosts: Collection[str]) -> frozenset[str]:
         return frozenset(hosts).intersection(self.plan.masters) - self.hosts
 
-    async def _leave_silent(self, hosts: Collection[str]) -> bool:
-        """Whether one of these hosts is silent, and the others go on without it."""
-        silent = await self._silent(self._awaited(hosts))
-        if silent:  # if the others are silent too, the laptop's own line has failed
-            silent |= await self._silent(self._awaited(self.plan.masters) - frozenset(hosts))
-        return self._leave(silent, "does not answer")
+    async def _skip_unreachable(self, hosts: Collection[str]) -> bool:
+        """Try to skip those of the hosts that are unreachable, and return whether any was skipped."""
+        unreachable = await self._find_unreachable(self._active_masters(hosts))
+        if unreachable:  # check the other masters too: if none responds, the laptop's own connection has failed
+            unreachable |= await self._find_unreachable(self._active_masters(self.plan.masters) - frozenset(hosts))
+        return self._try_skip(unreachable, "does not respond")
 
-    async def _silent(self, masters: Collection[str]) -> frozenset[str]:
+    async def _find_unreachable(self, masters: Collection[str]) -> frozenset[str]:
         names = sorted(masters)
-        answers = await asyncio.gather(*(self._answers(name) for name in names))
-        return frozenset(name for name, answered in zip(names, answers, strict=True) if not answered)
+        responses = await asyncio.gather(*(self._responds(name) for name in names))
+        return frozenset(name for name, responded in zip(names, responses, strict=True) if not responded)
 
-    async def _answers(self, host: str) -> bool:
+    async def _responds(self, host: str) -> bool:
         try:
             async with asyncio.timeout(LATE_S):
                 return (await self.remotes[host].query(Command(("true",), timeout_s=LATE_S))).exit_code == 0
         except TimeoutError:
             return False
 
-    def _leave(self, masters: frozenset[str], why: str) -> bool:
-        """Go on without these masters if the policy says so, or tell the operator how to. False if the run waits."""
+    def _try_skip(self, masters: frozenset[str], reason: str) -> bool:
+        """Skip these masters if the policy allows it, or else tell the operator how to skip them.
+
+        Return whether they were skipped. Nothing happens if the remaining masters could not serve without them.
+        """
         if not masters or not may_go_on_without(self.plan, masters | self.hosts):
             return False
-        what = f"{join_names(sorted(masters))} {why}"
-        if self._decides:
+        problem = f"{join_names(sorted(masters))} {reason}"
+        if self._skips_automatically:
             self.hosts |= masters
-            self.reporter.note(f"{what}: the others go on, and `resume` restores it later")
-        elif masters != self._told:
-            self._told = masters
+            self.reporter.note(f"{problem}: the others continue, and `resume` restores it later")
+        elif masters != self._advised:
+            self._advised = masters
             command = resume(self.plan.run, *options_for(masters | self.hosts)).line(self.plan.inventory_path)
             self.reporter.note(
-                f"{what}. The others can serve without it for now: press Ctrl-C twice, then run {command}"
+                f"{problem}. The others can serve without it for now: press Ctrl-C twice, then run {command}"
             )
-        return self._decides
+        return self._skips_automatically
 
     async def record(self) -> None:
-        """Write on the other masters whom the run goes on without. Raises HaltedError if one of them cannot."""
+        """Write a marker for each newly late master on all other masters. Raises HaltedError if a write fails."""
         others = [name for name in self.plan.masters if name not in self.hosts]
         for late in sorted(self.hosts - self._recorded):
-            marked = (
+            marker_writes = (
                 self.remotes[name].run_action(marker_of(late), self.attempt, Command(("true",))) for name in others
             )
-            for name, outcome in zip(others, await asyncio.gather(*marked), strict=True):
+            for name, outcome in zip(others, await asyncio.gather(*marker_writes), strict=True):
                 if outcome.result is not ActionResult.DONE:
                     text = f"{name}: cannot record that {late} is late: {outcome.detail}"
                     raise HaltedError(text, resume(self.plan.run))
@@ -156,9 +177,9 @@ class Stragglers:
             self.reporter.note(f"{late} is late until `resume` has restored it; {balancer_advice(self.plan.phases)}")
 
     def refuse_end(self) -> None:
-        """Raises HaltedError if a master is still to be started: the run is not complete."""
+        """Raise HaltedError if any master is still late, because the run is then not complete."""
         if self.hosts:
             names = join_names(sorted(self.hosts))
             text = f"{names} is not started yet: the others serve without it; resume the run when it is ready"
-            # The late master may have an older plan, which leaves nobody out.
+            # Repeat the --without options, because the late master may hold an older plan that excludes no host.
             raise HaltedError(text, resume(self.plan.run, *without_options(self.plan)))

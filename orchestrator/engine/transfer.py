@@ -1,7 +1,9 @@
-"""Copies one file to all masters, chain after chain, until each has it or cannot get it.
+"""Copy one file to all masters, retrying until each has the file or has failed for good.
 
-`core.transfer.chains` decides which chains to start; a `Carrier` carries them out. A host whose stream was cut reports
-its verified length again and is planned again: behind a master that has the file by then, or else behind the laptop.
+The file travels along chains: a sender streams it to the first host, which forwards it to the second, and so on.
+`core.transfer.chains` decides which chains to start, and a `FileDistributor` runs them. If a host's stream breaks, the
+host reports how many verified bytes it has and joins a new chain. That chain starts at a master that has the whole file
+by then, or else at the laptop.
 """
 
 from __future__ import annotations
@@ -18,20 +20,28 @@ from orchestrator.core.transfer.relay import Relay
 from orchestrator.ports import FileDistributor, Progress, PushSource, TransferJob
 
 MOST_TRIES = 8
+"""How many chains a host may join before its transfer fails."""
 GATHER_S = 0.05
-"""How long to wait for other hosts of a phase: their steps begin together, and make one chain."""
+"""How long to wait for more hosts before starting chains. A phase's steps start together and should share a chain."""
 ASKING_S = 10.0
-"""How long the others wait for a host to report its length: it may be hashing its part."""
+"""How long to delay new chains while a host is still being queried: it may be hashing a partly received file."""
 WATCH_S = 1.0
+"""The interval at which a running chain is checked for slow or stalled hosts."""
 STILL_S = 60.0
-"""After this time without bytes a chain is ended: the host that should send hangs."""
-_NOTHING_INTACT = "nothing intact has arrived"
+"""A chain is cancelled after this long without progress, because its sender has probably hung."""
+_NO_INTACT_DATA = "no intact data arrived"
 
 
 @dataclass(slots=True)
 class Waiting:
-    """A host that waits for a chain: what it has, and who receives its progress and its end (None: cut, ask again).
-    ``giver`` sends to it, once its chain has begun."""
+    """A host that is waiting to receive the file.
+
+    Attributes:
+        received_bytes: How much of the file the host already has.
+        progress: Called with the host's byte count as data arrives.
+        outcome: Resolves to the host's outcome, or to None if its stream broke and it must join another chain.
+        sender: The master or laptop that sends to this host, known once its chain has started.
+    """
 
     have: int
     moved: Progress
@@ -41,39 +51,59 @@ class Waiting:
 
 @dataclass(slots=True)
 class Transfers:
-    """The transfers of one attempt, one for each file. ``note`` reports problems to the operator."""
+    """All transfers of one attempt, one for each distinct file.
+
+    Attributes:
+        relay: The order of the masters, and which of them can send to which.
+        note: Reports a problem to the operator.
+    """
 
     relay: Relay
     carrier: FileDistributor
     attempt: str
     note: Callable[[str], None]
     _transfers: dict[str, Transfer] = field(default_factory=dict)
-    _one_by_one: asyncio.Lock = field(default_factory=asyncio.Lock)
+    _lock: asyncio.Lock = field(default_factory=asyncio.Lock)
 
     async def bring(
-        self, host: str, push: Push, open_source: Callable[[], Awaitable[PushSource]], moved: Callable[[int, int], None]
+        self,
+        host: str,
+        push: Push,
+        open_source: Callable[[], Awaitable[PushSource]],
+        progress: Callable[[int, int], None],
     ) -> ActionOutcome:
-        """Copy a file to one host, as part of its transfer. ``moved`` receives bytes done and bytes in total."""
-        async with self._one_by_one:
+        """Copy a file to one host, sharing the transfer with other hosts that need the same file.
+
+        ``progress`` is called with the bytes received so far and the total size.
+        """
+        async with self._lock:
             source = await open_source()
             sha256 = push.sha256 or await source.sha256(source.size_bytes)
             if sha256 not in self._transfers:
-                load = TransferJob(source, sha256, self.attempt, {})
-                self._transfers[sha256] = Transfer(self.relay, self.carrier, load, self.note)
+                job = TransferJob(source, sha256, self.attempt, {})
+                self._transfers[sha256] = Transfer(self.relay, self.carrier, job, self.note)
         transfer = self._transfers[sha256]
         if push.source_host and self.carrier.is_connected(push.source_host):
             transfer.has_it(push.source_host, push.source_path)
-        return await transfer.bring(host, push.path, lambda done: moved(done, source.size_bytes))
+        return await transfer.bring(host, push.path, lambda done_bytes: progress(done_bytes, source.size_bytes))
 
     async def close(self) -> None:
-        """End all transfers."""
+        """Cancel all transfers."""
         for transfer in self._transfers.values():
             await transfer.close()
 
 
 @dataclass(slots=True)
 class Transfer:
-    """The transfer of one file to many hosts, with the progress of each host."""
+    """The transfer of one file to several hosts.
+
+    Attributes:
+        waiting: The hosts that are waiting for a chain, by name.
+        receiving: The hosts that are in a running chain.
+        complete: The hosts that have the whole file and can send it.
+        slow: The hosts that have delayed a chain. They are placed last in new chains.
+        failed_links: The (sender, receiver) pairs that are not used again.
+    """
 
     relay: Relay
     carrier: FileDistributor
@@ -84,173 +114,185 @@ class Transfer:
     whole: list[str] = field(default_factory=list)
     slow: set[str] = field(default_factory=set)
     bad: set[tuple[str, str]] = field(default_factory=set)
-    _asking: int = 0
+    _pending_queries: int = 0
     _timer: asyncio.TimerHandle | None = None
     _tasks: set[asyncio.Task[None]] = field(default_factory=set)
 
     def has_it(self, host: str, path: str) -> None:
-        """Add a host that has the file. Its content is verified by the sha256 at each receiver."""
+        """Register a host that has the whole file as a sender. Each receiver verifies the content by its sha256."""
         if host not in self.whole:
             self.load = replace(self.load, paths={**self.load.paths, host: path})
             self.whole.append(host)
 
-    async def bring(self, host: str, path: str, moved: Progress) -> ActionOutcome:
-        """Ask the host for its length and wait for a chain, until it has the file or cannot get it."""
+    async def bring(self, host: str, path: str, progress: Progress) -> ActionOutcome:
+        """Copy the file to one host, with retries, and return the outcome.
+
+        Each try queries how much the host already has, and then waits for a chain to deliver the rest.
+        """
         if host not in self.whole:
             self.load = replace(self.load, paths={**self.load.paths, host: path})
-        last: Waiting | None = None
-        fruitless: list[str] = []  # for each of the latest tries that brought nothing, its giver
+        previous: Waiting | None = None
+        failed_senders: list[str] = []  # the senders of the latest consecutive tries that delivered nothing
         for _ in range(MOST_TRIES):
-            received = await self._ask(host)
+            received = await self._query_received_bytes(host)
             if isinstance(received, int):
-                if last and last.giver in self.whole and received <= last.have:
-                    fruitless.append(last.giver)
+                if previous and previous.giver in self.whole and received <= previous.have:
+                    failed_senders.append(previous.giver)
                 else:
-                    fruitless.clear()
-                if len(fruitless) > 1:  # one such try may be the fault of the laptop's line
-                    self.give_up(fruitless[-1], host, _NOTHING_INTACT)
-                    self.bad |= {link for link in self.relay.pairs if link[0] == fruitless[-1]}
-                last = self._queue(host, received, moved)
-                outcome = await last.ended
+                    failed_senders.clear()
+                if len(failed_senders) > 1:  # a single failure may have been caused by the laptop's connection
+                    self.give_up(failed_senders[-1], host, _NO_INTACT_DATA)
+                    self.bad |= {link for link in self.relay.pairs if link[0] == failed_senders[-1]}
+                previous = self._enqueue(host, received, progress)
+                outcome = await previous.ended
                 if outcome is None:
                     continue
             else:
                 outcome = received
             if outcome.result is ActionResult.DONE:
                 self.has_it(host, path)
-                for giver in fruitless:
-                    if last and giver != last.giver:  # it had no second try, and would go unnamed
-                        self.give_up(giver, host, _NOTHING_INTACT)
-            self._soon()
+                for sender in failed_senders:
+                    if previous and sender != previous.giver:  # report a sender that was replaced after one failure
+                        self.give_up(sender, host, _NO_INTACT_DATA)
+            self._schedule_chains()
             return outcome
-        giver = last.giver if last and last.giver else "this laptop"
+        sender = previous.giver if previous and previous.giver else "this laptop"
         return ActionOutcome(
-            ActionResult.LOST, detail=f"{path} did not arrive intact from {giver} in {MOST_TRIES} tries"
+            ActionResult.LOST, detail=f"{path} did not arrive intact from {sender} in {MOST_TRIES} tries"
         )
 
-    def _queue(self, host: str, have: int, moved: Progress) -> Waiting:
-        """Let a host wait for the next chain, also one that had the file before."""
+    def _enqueue(self, host: str, received_bytes: int, progress: Progress) -> Waiting:
+        """Queue a host for the next chain. A host that was believed to have the file stops being a sender."""
         if host in self.whole:
             self.whole.remove(host)
-        waiting = self.waiting[host] = Waiting(have, moved, asyncio.get_running_loop().create_future())
-        self._soon()
+        waiting = self.waiting[host] = Waiting(received_bytes, progress, asyncio.get_running_loop().create_future())
+        self._schedule_chains()
         return waiting
 
-    def give_up(self, giver: str, taker: str, why: str) -> None:
-        """Plan no more chains over this link, and say so once."""
-        if (giver, taker) not in self.bad:
-            self.bad.add((giver, taker))
-            self.note(f"{giver or 'this laptop'} cannot send it to {taker}: {why}")
+    def give_up(self, sender: str, receiver: str, reason: str) -> None:
+        """Exclude a link from future chains, and report that to the operator once."""
+        if (sender, receiver) not in self.bad:
+            self.bad.add((sender, receiver))
+            self.note(f"{sender or 'this laptop'} cannot send the file to {receiver}: {reason}")
 
     async def close(self) -> None:
-        """End its chains. Their processes on hosts then end, too."""
+        """Cancel all running chains, which also stops their processes on the hosts."""
         if self._timer:
             self._timer.cancel()
         for task in self._tasks:
             task.cancel()
         await asyncio.gather(*self._tasks, return_exceptions=True)
 
-    async def _ask(self, host: str) -> int | ActionOutcome:
-        self._asking += 1
+    async def _query_received_bytes(self, host: str) -> int | ActionOutcome:
+        self._pending_queries += 1
         try:
             return await self.carrier.received_bytes(host, self.load)
         finally:
-            self._asking -= 1
+            self._pending_queries -= 1
 
-    def _soon(self) -> None:
+    def _schedule_chains(self) -> None:
+        """Restart the timer that starts new chains for the waiting hosts."""
         if self._timer:
             self._timer.cancel()
-        delay_s = ASKING_S if self._asking else GATHER_S
-        self._timer = asyncio.get_running_loop().call_later(delay_s, self._begin)
+        delay_s = ASKING_S if self._pending_queries else GATHER_S
+        self._timer = asyncio.get_running_loop().call_later(delay_s, self._start_chains)
 
-    def _begin(self) -> None:
-        now = TransferState(
+    def _start_chains(self) -> None:
+        state = TransferState(
             size_bytes=self.load.source.size_bytes,
-            have={host: self.waiting[host].have for host in sorted(self.waiting, key=self._place)},
+            have={host: self.waiting[host].have for host in sorted(self.waiting, key=self._plan_position)},
             filling=frozenset(self.filling),
             whole=tuple(self.whole),
             links=self.relay.pairs - self.bad,
             slow=frozenset(self.slow),
         )
-        for chain in next_chains(now):
+        for chain in next_chains(state):
             self.filling |= set(chain.hosts)
-            for giver, taker in chain.links:
-                self.waiting[taker].giver, self.waiting[taker].have = giver, chain.offset
+            for sender, receiver in chain.links:
+                self.waiting[receiver].giver, self.waiting[receiver].have = sender, chain.offset
             run = ChainRun(self, chain, {host: self.waiting.pop(host) for host in chain.hosts})
             task = asyncio.create_task(run.run())
             self._tasks.add(task)
             task.add_done_callback(self._tasks.discard)
 
-    def _place(self, host: str) -> int:
-        """The host's position in the order of the plan."""
+    def _plan_position(self, host: str) -> int:
+        """Return the host's position in the plan's relay order. Unknown hosts come last."""
         return self.relay.order.index(host) if host in self.relay.order else len(self.relay.order)
 
     def chain_ended(self, chain: Chain) -> None:
-        """Remove an ended chain. Other hosts may continue from its hosts."""
+        """Record that a chain has finished, and schedule new chains, in which its hosts can be senders."""
         self.filling -= set(chain.hosts)
-        self._soon()
+        self._schedule_chains()
 
 
 @dataclass(slots=True)
 class ChainRun:
-    """One running chain; implements ``ports.Witness``."""
+    """One running chain; implements ``ports.TransferObserver``.
+
+    Attributes:
+        waiting: The chain's receivers, by host name.
+    """
 
     file: Transfer
     chain: Chain
     waiting: dict[str, Waiting]
-    _began_s: float = 0.0
-    _moved_at_s: float = 0.0
-    _at: dict[str, int] = field(default_factory=dict)
-    _whole_at_s: dict[str, float] = field(default_factory=dict)
+    _started_at_s: float = 0.0
+    _last_progress_s: float = 0.0
+    _received_bytes: dict[str, int] = field(default_factory=dict)
+    _finished_at_s: dict[str, float] = field(default_factory=dict)
 
     def on_progress(self, host: str, done_bytes: int) -> None:
-        if done_bytes > self._at.get(host, -1):
-            self._at[host], self._moved_at_s = done_bytes, asyncio.get_running_loop().time()
+        """Record and report how many bytes a host has received."""
+        if done_bytes > self._received_bytes.get(host, -1):
+            self._received_bytes[host], self._last_progress_s = done_bytes, asyncio.get_running_loop().time()
         self.waiting[host].moved(done_bytes)
 
     def on_finished(self, host: str, outcome: ActionOutcome) -> None:
+        """Pass a host's final outcome to the task that is waiting for it."""
         if outcome.result is ActionResult.DONE:
-            self._whole_at_s[host] = asyncio.get_running_loop().time()
+            self._finished_at_s[host] = asyncio.get_running_loop().time()
         if not self.waiting[host].ended.done():
             self.waiting[host].ended.set_result(outcome)
 
     def on_link_failed(self, giver: str, taker: str, why: str) -> None:
+        """Exclude the failed link from future chains."""
         self.file.give_up(giver, taker, why)
 
     async def run(self) -> None:
-        self._began_s = self._moved_at_s = asyncio.get_running_loop().time()
-        carrying = asyncio.create_task(self.file.carrier.distribute(self.chain, self.file.load, self))
-        watching = asyncio.create_task(self._watch())
+        """Run the chain until it finishes, stalls or is held up by a slow host."""
+        self._started_at_s = self._last_progress_s = asyncio.get_running_loop().time()
+        distribution = asyncio.create_task(self.file.carrier.distribute(self.chain, self.file.load, self))
+        watchdog = asyncio.create_task(self._watch())
         try:
-            await asyncio.wait((carrying, watching), return_when=asyncio.FIRST_COMPLETED)
+            await asyncio.wait((distribution, watchdog), return_when=asyncio.FIRST_COMPLETED)
         finally:
-            for task in (carrying, watching):
+            for task in (distribution, watchdog):
                 task.cancel()
-            ends = await asyncio.gather(carrying, watching, return_exceptions=True)
-            self._leave(next((end for end in ends if isinstance(end, Exception)), None))
+            results = await asyncio.gather(distribution, watchdog, return_exceptions=True)
+            self._release_hosts(next((result for result in results if isinstance(result, Exception)), None))
 
     async def _watch(self) -> None:
-        """Return if one host delays the others, or if no bytes move: then all hosts are planned again."""
+        """Return when one host delays the others or no data flows, so that the hosts can be put into new chains."""
         while True:
             await asyncio.sleep(WATCH_S)
             now_s = asyncio.get_running_loop().time()
-            since = {host: now_s - at_s for host, at_s in self._whole_at_s.items()}
-            took = {host: at_s - self._began_s for host, at_s in self._whole_at_s.items()}
-            if slow := held_up(self.chain, since, took):
-                self.file.slow.add(slow)
-                self.file.note(f"{slow} is slow, and no longer sends to others")
+            complete_for_s = {host: now_s - at_s for host, at_s in self._finished_at_s.items()}
+            durations_s = {host: at_s - self._started_at_s for host, at_s in self._finished_at_s.items()}
+            if slow_host := held_up(self.chain, complete_for_s, durations_s):
+                self.file.slow.add(slow_host)
+                self.file.note(f"{slow_host} is slow, and no longer sends to others")
                 return
-            if now_s - self._moved_at_s > STILL_S:
-                if still := self._first_unfilled():
-                    self.on_link_failed(self.waiting[still].giver, still, f"no data for {STILL_S:.0f} s")
+            if now_s - self._last_progress_s > STILL_S:
+                if stalled_host := self._first_incomplete_host():
+                    self.on_link_failed(self.waiting[stalled_host].giver, stalled_host, f"no data for {STILL_S:.0f} s")
                 return
 
-    def _first_unfilled(self) -> str:
+    def _first_incomplete_host(self) -> str:
         size_bytes = self.file.load.source.size_bytes
-        return next((host for host in self.chain.hosts if self._at.get(host, 0) < size_bytes), "")
+        return next((host for host in self.chain.hosts if self._received_bytes.get(host, 0) < size_bytes), "")
 
-    def _leave(self, error: Exception | None) -> None:
-        """Let hosts without the file ask again; pass an error of our own to every host that waits."""
+    def _release_hosts(self, error: Exception | None) -> None:
+        """Wake every host that is still waiting, so that it retries or, if ``error`` is given, raises that error."""
         for waiting in self.waiting.values():
             with contextlib.suppress(asyncio.InvalidStateError):
                 if error:

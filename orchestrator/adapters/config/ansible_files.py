@@ -1,4 +1,7 @@
-"""What Ansible reads besides an inventory file: `group_vars`, `host_vars` and ansible.cfg; and Ansible itself."""
+"""Read the files that accompany an Ansible inventory, and run `ansible-inventory`.
+
+These files are `group_vars`, `host_vars` and ansible.cfg.
+"""
 
 from __future__ import annotations
 
@@ -17,8 +20,8 @@ from orchestrator.core.inventory.ansible_groups import VAULT, Groups, Variables,
 from orchestrator.core.timeouts import LOOK_S
 from orchestrator.errors import UsageError
 
-_ENDINGS = ("", ".yml", ".yaml", ".json")
-_SETTINGS = {
+_SUFFIXES = ("", ".yml", ".yaml", ".json")
+_CONFIG_SETTINGS = {
     "ansible_user": ("defaults", "remote_user", "ANSIBLE_REMOTE_USER"),
     "ansible_port": ("defaults", "remote_port", "ANSIBLE_REMOTE_PORT"),
     "ansible_private_key_file": ("defaults", "private_key_file", "ANSIBLE_PRIVATE_KEY_FILE"),
@@ -27,14 +30,17 @@ _SETTINGS = {
     "ansible_ssh_common_args": ("ssh_connection", "ssh_common_args", "ANSIBLE_SSH_COMMON_ARGS"),
     "ansible_ssh_extra_args": ("ssh_connection", "ssh_extra_args", "ANSIBLE_SSH_EXTRA_ARGS"),
 }
-"""The section and key in ansible.cfg, and the environment variable, that give a variable its default."""
-# Without these, Ansible runs an executable file as a script, and only warns about a file that it read in part.
-_STRICT = {"ANSIBLE_INVENTORY_ENABLED": "yaml,ini", "ANSIBLE_INVENTORY_ANY_UNPARSED_IS_FAILED": "true"}
+"""For each inventory variable: the ansible.cfg section and key, and the environment variable, that set its default."""
+# Without these settings, Ansible runs an executable inventory as a script, and only warns about a partly parsed file.
+_STRICT_ENV = {"ANSIBLE_INVENTORY_ENABLED": "yaml,ini", "ANSIBLE_INVENTORY_ANY_UNPARSED_IS_FAILED": "true"}
 
 
 def listed_by_ansible(path: Path) -> object:
-    """Return the output of `ansible-inventory --list`; None if it is not installed, or is known to misread the file.
-    Raises ValueError if it fails, for example over a vault."""
+    """Return the parsed output of `ansible-inventory --list`.
+
+    Return None if Ansible is not installed or is known to misread the file. Raises ValueError if the command fails,
+    for example because it cannot open a vault.
+    """
     binary = shutil.which("ansible-inventory")
     if not binary or not path.is_file():
         return None
@@ -42,82 +48,88 @@ def listed_by_ansible(path: Path) -> object:
     try:
         if path.read_bytes().startswith((codecs.BOM_UTF8, codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
             return None
-        done = subprocess.run(
-            argv, stdin=subprocess.DEVNULL, capture_output=True, check=False, timeout=LOOK_S, env=os.environ | _STRICT
+        process = subprocess.run(
+            argv,
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            check=False,
+            timeout=LOOK_S,
+            env=os.environ | _STRICT_ENV,
         )
     except (OSError, subprocess.TimeoutExpired) as error:
         raise ValueError(str(error)) from error
-    if done.returncode != 0:  # its stderr quotes lines of the files, which may hold passwords
-        raise ValueError(f"exit code {done.returncode}")
-    return json.loads(done.stdout)
+    if process.returncode != 0:  # do not show stderr: it quotes lines of the files, which may contain passwords
+        raise ValueError(f"exit code {process.returncode}")
+    return json.loads(process.stdout)
 
 
 def add_variable_files(inventory: Groups, directory: Path) -> list[str]:
-    """Add `group_vars` and `host_vars` to the inventory. Return a sentence for each file that cannot be read."""
-    left_out: list[str] = []
-    targets = {
+    """Add `group_vars` and `host_vars` to the inventory, and return a warning for each file that cannot be read."""
+    warnings: list[str] = []
+    variables_by_directory = {
         "group_vars": {name: group.from_files for name, group in inventory.groups.items()},
         "host_vars": inventory.hosts,
     }
-    for kind, variables in targets.items():
+    for subdirectory, variables_by_name in variables_by_directory.items():
         try:
-            present = {path.name for path in (directory / kind).iterdir()} if (directory / kind).is_dir() else set()
-            for name, own in variables.items():
-                first = next((name + ending for ending in _ENDINGS if name + ending in present), None)
-                for path in _files(directory / kind / first) if first else ():
-                    own.update(_read_variables(path, left_out))
+            root = directory / subdirectory
+            entries = {path.name for path in root.iterdir()} if root.is_dir() else set()
+            for name, variables in variables_by_name.items():
+                entry = next((name + suffix for suffix in _SUFFIXES if name + suffix in entries), None)
+                for path in _variable_files(root / entry) if entry else ():
+                    variables.update(_read_variables(path, warnings))
         except OSError as error:
-            left_out.append(f"{error.filename}: {error.strerror}")
-    return left_out
+            warnings.append(f"{error.filename}: {error.strerror}")
+    return warnings
 
 
-def _files(path: Path) -> Iterator[Path]:
+def _variable_files(path: Path) -> Iterator[Path]:
     if not path.is_dir():
         yield path
         return
     for child in sorted(path.iterdir()):
         is_hidden = child.name.startswith(".") or child.name.endswith("~")
-        if not is_hidden and child.suffix in (("",) if child.is_dir() else _ENDINGS):
-            yield from _files(child)
+        if not is_hidden and child.suffix in (("",) if child.is_dir() else _SUFFIXES):
+            yield from _variable_files(child)
 
 
-def _read_variables(path: Path, left_out: list[str]) -> Variables:
+def _read_variables(path: Path, warnings: list[str]) -> Variables:
     try:
         text = read_text(path, "file")
     except UsageError as error:
-        left_out.append(error.message)
+        warnings.append(error.message)
         return {}
     if text.startswith(VAULT):
-        left_out.append(f"{path}: encrypted with ansible-vault")
+        warnings.append(f"{path}: encrypted with ansible-vault")
         return {}
     document = read_yaml(text, as_ansible=True)
-    left_out += [f"{path}: cannot read the line {fault.mark.line}" for fault in document.faults[:1]]
+    warnings += [f"{path}: cannot read line {fault.mark.line}" for fault in document.faults[:1]]
     return as_variables(document.data)
 
 
 def add_configuration(inventory: Groups, directory: Path) -> list[str]:
-    """Add the defaults of the ansible.cfg that Ansible would use. Return a sentence if it cannot be read."""
+    """Add the defaults from the ansible.cfg that Ansible would use, and return a warning if it cannot be read."""
     inventory.defaults["inventory_dir"] = str(directory)
     parser = configparser.ConfigParser(inline_comment_prefixes=(";",), interpolation=None)
-    path, left_out = _configuration_file(), []
+    path, warnings = _find_ansible_cfg(), []
     try:
         parser.read_string(read_text(path, "file") if path else "")
     except (UsageError, configparser.Error):
         parser.clear()
-        left_out.append(f"{path}: cannot be read")
-    for name, (section, key, variable) in _SETTINGS.items():
+        warnings.append(f"{path}: cannot be read")
+    for name, (section, key, variable) in _CONFIG_SETTINGS.items():
         value = parser.get(section, key, fallback="")
         if path and value and key == "private_key_file" and not value.startswith("~"):
             value = str(path.absolute().parent / value)
         if value := os.environ.get(variable, value):
             inventory.defaults[name] = value
-    return left_out
+    return warnings
 
 
-def _configuration_file() -> Path | None:
-    named = [Path(name) for name in (os.environ.get("ANSIBLE_CONFIG"),) if name]
+def _find_ansible_cfg() -> Path | None:
+    from_environment = [Path(name) for name in (os.environ.get("ANSIBLE_CONFIG"),) if name]
     # Like Ansible, ignore a file that any user could have put into the working directory.
-    local = [] if Path().stat().st_mode & 0o002 else [Path("ansible.cfg")]
-    candidates = [*named, *(path / "ansible.cfg" for path in named), *local]
+    in_working_directory = [] if Path().stat().st_mode & 0o002 else [Path("ansible.cfg")]
+    candidates = [*from_environment, *(path / "ansible.cfg" for path in from_environment), *in_working_directory]
     candidates += [Path.home() / ".ansible.cfg", Path("/etc/ansible/ansible.cfg")]
     return next((path for path in candidates if os.access(path, os.R_OK) and path.is_file()), None)

@@ -1,4 +1,7 @@
-"""Inventories that are made from other tools' files."""
+"""Convert other tools' files into inventories.
+
+A draft is the intermediate form: the hosts and settings that could be extracted from such a file.
+"""
 
 import os
 import re
@@ -24,21 +27,27 @@ from orchestrator.errors import UsageError, suggest_external
 
 
 def load_ansible(path: Path, text: str, note: Callable[[str], object]) -> Inventory:
-    """Use an Ansible inventory as it is. ``note`` receives each part that is left out. Raises UsageError."""
-    draft, unknown = read_ansible(path, text, "", ask_ansible=False)
-    if unknown:
-        convert = suggest_external("orchestrator", "init", "--from", str(path))
-        raise UsageError(f"{path} is {Kind.ANSIBLE} that does not give {unknown[0].partition(';')[0]}", convert)
-    for sentence in draft.left_out:
-        note(f"left out of {path}: {sentence}")
-    # The operator has to say what happens to volumes.
+    """Load an Ansible inventory directly, without converting it with `init` first.
+
+    ``note`` is called with a message for each part that is ignored. Raises UsageError.
+    """
+    draft, unknown_addresses = read_ansible(path, text, "", ask_ansible=False)
+    if unknown_addresses:
+        init_command = suggest_external("orchestrator", "init", "--from", str(path))
+        raise UsageError(
+            f"{path} is {Kind.ANSIBLE} that does not give {unknown_addresses[0].partition(';')[0]}", init_command
+        )
+    for warning in draft.left_out:
+        note(f"left out of {path}: {warning}")
+    # Reset the policies: the operator has to decide what happens to volumes.
     return load_draft(draft, str(path)).model_copy(update={"policies": Policies()})
 
 
 def load_draft(draft: Draft, source: str) -> Inventory:
-    """Return the inventory that a draft's file would be read as. Raises UsageError with its faults, but without their
-    lines: that file does not exist."""
+    """Convert a draft to an inventory, as if it had been written to a file and loaded from there.
 
+    Raises UsageError if the draft is invalid. The message has no line numbers, because there is no such file.
+    """
     try:
         return parse_inventory(read_yaml(text_of(draft, read_templates())), "draft", DISTROS)
     except UsageError as error:
@@ -47,46 +56,49 @@ def load_draft(draft: Draft, source: str) -> Inventory:
 
 
 def read_ansible(path: Path, text: str, name: str, *, ask_ansible: bool) -> tuple[Draft, tuple[str, ...]]:
-    """Return the draft for an Ansible inventory, and a sentence for each unknown address. Raises UsageError.
+    """Return the draft for an Ansible inventory, and a message for each host whose address is unknown.
 
-    With ``ask_ansible``, the answer of `ansible-inventory` is preferred. The file is parsed here first in any case,
-    because Ansible has no limits.
+    With ``use_ansible_inventory``, the output of `ansible-inventory` is preferred. Our own parser still reads the file
+    first, because Ansible does not limit the size of its input. Raises UsageError.
     """
-
     data, directory = read_yaml(text, as_ansible=True).data, path.absolute().parent
     try:
-        groups, listed, left_out = read_groups(text, data), None, []
+        groups, ansible_output, warnings = read_groups(text, data), None, []
         if ask_ansible and not (isinstance(data, Mapping) and "_meta" in data):
             try:
-                listed = listed_by_ansible(path)
+                ansible_output = listed_by_ansible(path)
             except ValueError as error:
-                left_out.append(f"what only Ansible's plugins know: ansible-inventory failed ({error})")
-        if listed:
-            groups = read_groups("", listed)
+                warnings.append(f"values from Ansible's plugins: ansible-inventory failed ({error})")
+        if ansible_output:
+            groups = read_groups("", ansible_output)
         else:
-            left_out += add_variable_files(groups, directory)
-        left_out += add_configuration(groups, directory)
+            warnings += add_variable_files(groups, directory)
+        warnings += add_configuration(groups, directory)
         distribution, guess = guess_from_ansible(groups)
-        draft, unknown = draft_of(groups, name, distribution)
+        draft, unknown_addresses = draft_of(groups, name, distribution)
     except UsageError as error:
         raise UsageError(f"{path}: {error.message}", suggest_external("${EDITOR:-vi}", str(path))) from error
-    return with_full_paths(replace(draft, guess=guess, left_out=(*draft.left_out, *left_out)), directory), unknown
+    draft = replace(draft, guess=guess, left_out=(*draft.left_out, *warnings))
+    return with_full_paths(draft, directory), unknown_addresses
 
 
 def with_full_paths(draft: Draft, directory: Path) -> Draft:
-    """Resolve the relative paths of another tool's file: from the working directory, as that tool does, if they exist
-    there, else from the file's ``directory``."""
+    """Return the draft with its relative paths made absolute.
 
-    def full(name: str) -> str:
+    A path is resolved from the working directory if it exists there, as the other tool would do. Otherwise it is
+    resolved from ``directory``, which contains that tool's file.
+    """
+
+    def resolve_name(name: str) -> str:
         if name in ("", "none"):
             return name
         if name.startswith("~"):
-            absolute(name, directory)  # refuses the home directory of an unknown user
+            absolute(name, directory)  # raises for the home directory of an unknown user
             return name
         return absolute(name, Path.cwd() if os.access(name, os.F_OK) else directory.absolute())
 
-    def resolved(host: DraftHost) -> DraftHost:
-        known_hosts = tuple(map(full, host.known_hosts))
-        return replace(host, key=full(host.key), config=full(host.config), known_hosts=known_hosts)
+    def resolve_host(host: DraftHost) -> DraftHost:
+        known_hosts = tuple(map(resolve_name, host.known_hosts))
+        return replace(host, key=resolve_name(host.key), config=resolve_name(host.config), known_hosts=known_hosts)
 
-    return replace(draft, key=full(draft.key)).map_hosts(resolved)
+    return replace(draft, key=resolve_name(draft.key)).map_hosts(resolve_host)

@@ -1,4 +1,4 @@
-"""The file of a fleet on the operator's laptop, with the inventories that it names."""
+"""Load a fleet file and find the inventories that it lists."""
 
 from __future__ import annotations
 
@@ -13,32 +13,33 @@ from orchestrator.core.inventory.document import Fault, MarkedDocument, faults_e
 from orchestrator.core.inventory.fleet import BackupPolicy, ClusterGroup, FleetCluster, FleetFile, parse_fleet
 from orchestrator.errors import UsageError, suggest_external
 
-_ENDINGS = (".yml", ".yaml")
+_SUFFIXES = (".yml", ".yaml")
 
 
 def load_fleet(path: Path) -> tuple[FleetCluster, ...]:
-    """Read the file, and find its inventories. One that several groups name belongs to the first of them.
+    """Read a fleet file and return its clusters, one for each inventory.
 
-    A name without a file stays in the list: whoever reads that inventory says so. Raises UsageError.
+    An inventory that several groups list belongs to the first of them. A name that matches no file stays in the
+    result, so that the error is reported when that inventory is loaded. Raises UsageError.
     """
     if not path.exists():
         raise UsageError(f"no fleet file {path}", suggest_external("orchestrator", "fleet", "--help"))
-    found: dict[str, FleetCluster] = {}
+    clusters: dict[str, FleetCluster] = {}
     document = read_yaml(read_text(path, "fleet file"))
     fleet = parse_fleet(document, str(path))
     if faults := list(_path_faults(fleet, document)):
         raise faults_error(str(path), faults)
     for group in fleet.clusters:
-        policy = _policy(group, path.parent)
+        policy = _backup_policy(group, path.parent)
         for name in group.inventories:
-            for inventory in _inventories(path, name):
+            for inventory in _find_inventories(path, name):
                 cluster = FleetCluster(str(inventory), policy, group.labels, group.zone)
-                found.setdefault(os.path.realpath(inventory), cluster)
-    return tuple(found.values())
+                clusters.setdefault(os.path.realpath(inventory), cluster)
+    return tuple(clusters.values())
 
 
 def _path_faults(fleet: FleetFile, document: MarkedDocument) -> Iterator[Fault]:
-    """Find patterns, locations and home directories that cannot be resolved."""
+    """Yield a fault for each pattern, backup location or home directory that cannot be resolved."""
     for number, group in enumerate(fleet.clusters):
         for index, name in enumerate(group.inventories):
             if text := _home_fault(name) or _pattern_fault(name):
@@ -69,23 +70,26 @@ def _location_fault(text: str) -> str:
     return _home_fault(location.path) if isinstance(location, Local) else ""
 
 
-def _inventories(fleet: Path, name: str) -> list[Path]:
-    """The files that a name means, without the fleet's own; if there is none, the name."""
-    named = (fleet.parent / Path(name).expanduser()).absolute()
-    if named.is_dir():
-        found = [path for path in named.iterdir() if path.suffix in _ENDINGS]
-        named /= "*.yml"
+def _find_inventories(fleet_file: Path, name: str) -> list[Path]:
+    """Return the files that a path, directory or glob pattern matches, excluding the fleet file itself.
+
+    If nothing matches, return the pattern as the only path.
+    """
+    pattern = (fleet_file.parent / Path(name).expanduser()).absolute()
+    if pattern.is_dir():
+        matches = [path for path in pattern.iterdir() if path.suffix in _SUFFIXES]
+        pattern /= "*.yml"
     else:
-        root = Path(named.anchor)
-        found = list(root.glob(str(named.relative_to(root))))
-    return sorted(path for path in found if not (path.exists() and path.samefile(fleet))) or [named]
+        root = Path(pattern.anchor)
+        matches = list(root.glob(str(pattern.relative_to(root))))
+    return sorted(path for path in matches if not (path.exists() and path.samefile(fleet_file))) or [pattern]
 
 
-def _policy(group: ClusterGroup, folder: Path) -> BackupPolicy:
-    """The group's policy, with an absolute path of its backups."""
+def _backup_policy(group: ClusterGroup, directory: Path) -> BackupPolicy:
+    """Return the group's backup policy, with a local backup path made absolute."""
     policy = BackupPolicy.model_validate(group.model_dump(include=set(BackupPolicy.model_fields)))
-    place = parse_location(group.backups) if group.backups else None
-    if isinstance(place, Local):
-        path = (folder / Path(place.path).expanduser()).absolute()
+    location = parse_location(group.backups) if group.backups else None
+    if isinstance(location, Local):
+        path = (directory / Path(location.path).expanduser()).absolute()
         return policy.model_copy(update={"backups": str(path)})
     return policy

@@ -1,4 +1,4 @@
-"""Files on the operator's laptop, read into models."""
+"""Load an inventory file from the operator's laptop."""
 
 from collections.abc import Callable
 from pathlib import Path
@@ -14,11 +14,12 @@ from orchestrator.errors import UsageError, suggest_external
 
 
 def load_inventory(path: Path, note: Callable[[str], object] = lambda _: None) -> Inventory:
-    """Read the inventory from a YAML file, or one of Ansible. Its laptop paths (key, known_hosts, config) become
-    absolute. ``note`` receives a sentence for each part of an Ansible inventory that is left out.
+    """Load an inventory in our own format or in Ansible's.
 
-    ``~`` is the home folder; relative paths start at the folder of the file. Raises UsageError: no such file, or
-    all faults in it.
+    Paths on the laptop (key, known_hosts, config) are made absolute: ``~`` is the home directory, and relative paths
+    start at the inventory's directory. ``note`` is called with a message for each ignored part of an Ansible inventory.
+
+    Raises UsageError if the file does not exist or is invalid. The message lists all faults in the file.
     """
     text, document, kind = recognise(path)
     if kind is Kind.ANSIBLE:
@@ -29,14 +30,17 @@ def load_inventory(path: Path, note: Callable[[str], object] = lambda _: None) -
         raise UsageError(f"{path} is {kind}", suggest_external("orchestrator", "init", "--from", str(path)))
     else:
         inventory = parse_inventory(document, str(path), DISTROS)
-    folder = path.resolve().parent
-    hosts = tuple(_with_absolute_paths(host, folder) for host in inventory.hosts)
+    directory = path.resolve().parent
+    hosts = tuple(_with_absolute_paths(host, directory) for host in inventory.hosts)
     return inventory.model_copy(update={"hosts": hosts})
 
 
 def recognise(path: Path) -> tuple[str, MarkedDocument, Kind | None]:
-    """Read a file that names a cluster's hosts: its text, its content, and which tool's it is if not ours. Raises
-    UsageError, also for a tool whose clusters this program cannot restore."""
+    """Read a file that lists a cluster's hosts, and detect which tool it belongs to.
+
+    Return the text, the parsed document and the other tool's format, which is None for our own format. Raises
+    UsageError if the file cannot be read, or belongs to a tool whose clusters this program cannot restore.
+    """
     text = read_text(path)
     document = read_yaml(text)
     kind = kind_of(text, document.data)
@@ -45,11 +49,11 @@ def recognise(path: Path) -> tuple[str, MarkedDocument, Kind | None]:
     return text, document, kind
 
 
-def _with_absolute_paths(host: Host, folder: Path) -> Host:
+def _with_absolute_paths(host: Host, directory: Path) -> Host:
     return host.model_copy(
         update={
-            "key": host.key and absolute(host.key, folder),
-            "known_hosts": tuple(absolute(name, folder) for name in host.known_hosts),
-            "config": host.config if host.config in (None, "none") else absolute(host.config, folder),
+            "key": host.key and absolute(host.key, directory),
+            "known_hosts": tuple(absolute(name, directory) for name in host.known_hosts),
+            "config": host.config if host.config in (None, "none") else absolute(host.config, directory),
         }
     )

@@ -1,4 +1,4 @@
-"""Read the text files that people write, as their editors and shells save them."""
+"""Read hand-written text files in the encodings that editors and shells produce."""
 
 import os
 from pathlib import Path
@@ -11,36 +11,40 @@ from orchestrator.errors import UsageError, suggest_external
 LARGEST_FILE_MIB = 4
 
 
-def read_text(path: Path, what: str = "inventory") -> str:
-    """Read UTF-8, or UTF-16 as PowerShell writes it, without the byte order mark. Raises UsageError."""
+def read_text(path: Path, description: str = "inventory") -> str:
+    """Return the text of a UTF-8 file, or of a UTF-16 file as PowerShell writes it, without the byte order mark.
+
+    ``description`` names the kind of file in error messages. Raises UsageError.
+    """
     limit_bytes = LARGEST_FILE_MIB << 20
     try:
         with path.open("rb") as file:  # a device or a pipe has no size to check beforehand
             content = file.read(limit_bytes + 1)
     except OSError as error:
-        if isinstance(error, FileNotFoundError) and what == "inventory":
+        if isinstance(error, FileNotFoundError) and description == "inventory":
             raise UsageError(
                 f"no inventory {path}: name one with -i, or write one: orchestrator init USER@MASTER",
                 suggest_external("orchestrator", "init", "--help"),
             ) from error
         raise UsageError(
-            f"cannot read the {what} {path}: {error.strerror}", suggest_external("ls", "-l", str(path))
+            f"cannot read the {description} {path}: {error.strerror}", suggest_external("ls", "-l", str(path))
         ) from error
     if len(content) > limit_bytes:
         raise UsageError(
-            f"the {what} {path} exceeds the limit of {LARGEST_FILE_MIB} MiB", suggest_external("ls", "-l", str(path))
+            f"the {description} {path} exceeds the limit of {LARGEST_FILE_MIB} MiB",
+            suggest_external("ls", "-l", str(path)),
         )
     try:
         return content.decode(detect_encoding(content))
     except UnicodeDecodeError as error:
-        before = content[: error.start]
-        mark = Mark(before.count(b"\n") + 1, error.start - before.rfind(b"\n"))
+        valid_prefix = content[: error.start]
+        mark = Mark(valid_prefix.count(b"\n") + 1, error.start - valid_prefix.rfind(b"\n"))
         raise faults_error(str(path), [Fault(mark, "", "not UTF-8: save the file as UTF-8")]) from error
 
 
-def absolute(name: str, folder: Path) -> str:
-    """Resolve a path that a file in ``folder`` names. Raises UsageError."""
+def absolute(name: str, directory: Path) -> str:
+    """Return the absolute form of a path that appears in a file in ``directory``. Raises UsageError."""
     try:
-        return os.path.normpath(folder / Path(name).expanduser())
+        return os.path.normpath(directory / Path(name).expanduser())
     except RuntimeError as error:
-        raise UsageError(f"{name}: home folder does not exist; write the full path in the inventory") from error
+        raise UsageError(f"{name}: home directory does not exist; write the full path in the inventory") from error

@@ -1,7 +1,7 @@
-"""Other machines for the clusters of a fleet: workers of Dask distributed.
+"""Run fleet tasks on other machines, through the workers of Dask distributed.
 
-Whoever has a certificate of the scheduler's authority can run anything on the workers: only TLS will do. What comes
-back is text. Dask would load any object that another machine sends; here it gets no further than bytes.
+Anyone with a certificate from the scheduler's CA can run arbitrary code on the workers, so TLS is required. Results
+are plain text. By default Dask unpickles any object that another machine sends; this module only lets it load bytes.
 """
 
 from __future__ import annotations
@@ -14,14 +14,14 @@ import sys
 from typing import Any
 
 import distributed
-from distributed.protocol import pickle as of_dask
+from distributed.protocol import pickle as dask_pickle
 
 from orchestrator.core.timeouts import WORKER_S
 from orchestrator.errors import UnreachableError, UsageError
 from orchestrator.ports import TaskLostError
 
 MOST_BYTES = 1 << 20
-"""The longest answer about a cluster: its hosts' findings."""
+"""The size limit for one cluster's result, which consists mostly of the findings about its hosts."""
 
 
 class EventlessClient(distributed.Client):  # type: ignore[misc]  # Dask is untyped here
@@ -36,8 +36,11 @@ class EventlessClient(distributed.Client):  # type: ignore[misc]  # Dask is unty
 
 
 class DaskWorkers:
-    """Implements ``ports.Workplace``. ``module`` is the program that does a task on a worker's machine. A task whose
-    worker is lost begins again on another one."""
+    """An executor that runs tasks on Dask workers; implements ``ports.Executor``.
+
+    ``module`` is the Python module that a worker starts to run a task. If a worker is lost, its task restarts on
+    another worker.
+    """
 
     is_local = False
 
@@ -45,9 +48,12 @@ class DaskWorkers:
         self._address, self._module = address, module
 
     async def __aenter__(self) -> DaskWorkers:
-        """Raises UsageError without certificates, UnreachableError if the scheduler does not answer."""
+        """Connect to the scheduler.
+
+        Raises UsageError if no certificates are configured, and UnreachableError if the scheduler does not respond.
+        """
         restrict_unpickling()
-        security = _security(self._address)
+        security = _tls_settings(self._address)
         self._client = EventlessClient(
             self._address, asynchronous=True, security=security, serializers=["msgpack"], set_as_default=False
         )
@@ -55,64 +61,76 @@ class DaskWorkers:
             await self._client
         except (OSError, TimeoutError) as error:
             await self._client.close()
-            raise UnreachableError(f"no answer from the scheduler {self._address}: {error}") from error
+            raise UnreachableError(f"no response from the scheduler {self._address}: {error}") from error
         return self
 
     async def __aexit__(self, *_: object) -> None:
         await self._client.close()
 
     async def run_task(self, task: str, limit_s: float, zone: str = "") -> str:
-        """The limit begins on the worker. Only workers with the resource ``zone`` get the task."""
-        needed = {zone: 1} if zone else None
-        future = self._client.submit(_do_here, self._module, f"{limit_s} {task}", pure=False, resources=needed)
-        answer, absent = asyncio.ensure_future(future.result()), asyncio.create_task(self._nobody_serves(zone))
-        try:
-            await asyncio.wait((answer, absent), return_when=asyncio.FIRST_COMPLETED)
-            if not answer.done():
-                raise TaskLostError(f"no Dask worker has the resource {zone}" if zone else "there is no Dask worker")
-            if answer.cancelled():
-                raise TaskLostError("the Dask scheduler has ended")
-            if answer.exception():
-                raise TaskLostError("no Dask worker has finished it: their logs say why")
-        finally:
-            answer.cancel()
-            absent.cancel()
-        text = answer.result()
-        return text if isinstance(text, str) and len(text) <= MOST_BYTES else ""  # which is no result
+        """Run a task on a worker and return its result. Raises TaskLostError if no worker completes it.
 
-    async def _nobody_serves(self, zone: str) -> None:
-        """Return when no worker has had this resource for a while: Dask would wait for one forever."""
-        missing = 0
-        while missing < 2:
+        The time limit starts when the worker begins the task. If ``zone`` is given, only workers with the Dask resource
+        of that name are eligible.
+        """
+        resources = {zone: 1} if zone else None
+        future = self._client.submit(_do_here, self._module, f"{limit_s} {task}", pure=False, resources=resources)
+        result, no_worker = (
+            asyncio.ensure_future(future.result()),
+            asyncio.create_task(self._wait_until_no_worker(zone)),
+        )
+        try:
+            await asyncio.wait((result, no_worker), return_when=asyncio.FIRST_COMPLETED)
+            if not result.done():
+                raise TaskLostError(f"no Dask worker has the resource {zone}" if zone else "there is no Dask worker")
+            if result.cancelled():
+                raise TaskLostError("the Dask scheduler has stopped")
+            if result.exception():
+                raise TaskLostError("no Dask worker completed the task: see the workers' logs")
+        finally:
+            result.cancel()
+            no_worker.cancel()
+        text = result.result()
+        return text if isinstance(text, str) and len(text) <= MOST_BYTES else ""  # the caller rejects an empty result
+
+    async def _wait_until_no_worker(self, zone: str) -> None:
+        """Return once no worker has served the zone for a while. Dask itself would wait for one forever."""
+        failed_checks = 0
+        while failed_checks < 2:
             await asyncio.sleep(WORKER_S / 2)
             try:
-                found = await self._client.scheduler.identity(n_workers=-1)
-            except OSError:  # the scheduler is gone, too
-                found = {"workers": {}}
-            is_served = any(not zone or zone in it["resources"] for it in found["workers"].values())
-            missing = 0 if is_served else missing + 1
+                scheduler_info = await self._client.scheduler.identity(n_workers=-1)
+            except OSError:  # the scheduler is unreachable, which counts as having no workers
+                scheduler_info = {"workers": {}}
+            is_served = any(not zone or zone in worker["resources"] for worker in scheduler_info["workers"].values())
+            failed_checks = 0 if is_served else failed_checks + 1
 
 
-def _security(address: str) -> distributed.Security:
-    """The certificates that Dask's own settings name. Raises UsageError."""
+def _tls_settings(address: str) -> distributed.Security:
+    """Return the TLS settings from Dask's own configuration. Raises UsageError if they are missing or unusable."""
     try:
         security = distributed.Security(require_encryption=True)
         if security.get_connection_args("client").get("ssl_context"):
             return security
     except OSError as error:
         raise UsageError(f"cannot use Dask's certificates for {address}: {error.strerror}") from error
-    variables = ", ".join(f"DASK_DISTRIBUTED__COMM__TLS__{it}" for it in ("CA_FILE", "CLIENT__CERT", "CLIENT__KEY"))
+    variables = ", ".join(
+        f"DASK_DISTRIBUTED__COMM__TLS__{suffix}" for suffix in ("CA_FILE", "CLIENT__CERT", "CLIENT__KEY")
+    )
     raise UsageError(f"no certificate for {address}: set {variables}")
 
 
-_idle: list[subprocess.Popen[str]] = []
-"""On a worker's machine: processes that wait for a task. They end with the worker."""
+_idle_processes: list[subprocess.Popen[str]] = []
+"""The processes on a worker's machine that are waiting for a task. They exit when the worker does."""
 
 
 def _do_here(module: str, task: str) -> str:
-    """Do a task on a worker's machine. Dask runs this in a thread, which nothing can interrupt; a process can be."""
+    """Run a task in a subprocess on the worker's machine, and return its result.
+
+    Dask calls this function in a thread. A thread cannot be interrupted, but a process can.
+    """
     try:
-        process = _idle.pop()
+        process = _idle_processes.pop()
     except IndexError:
         process = subprocess.Popen(
             [sys.executable, "-m", module], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
@@ -121,11 +139,11 @@ def _do_here(module: str, task: str) -> str:
     assert process.stdout
     process.stdin.write(f"{task}\n")
     process.stdin.flush()
-    answer = process.stdout.readline()
-    if not answer:
+    result = process.stdout.readline()
+    if not result:
         raise RuntimeError(f"{module} ended with exit code {process.wait()}")
-    _idle.append(process)
-    return answer
+    _idle_processes.append(process)
+    return result
 
 
 def restrict_unpickling() -> None:
@@ -134,12 +152,12 @@ def restrict_unpickling() -> None:
     No documented setting does this. The client's `deserializers` cover the results of tasks, but Dask always unpickles
     frames marked `__Pickled__`, exceptions, and the type of a result.
     """
-    of_dask.loads = load_bytes
+    dask_pickle.loads = load_bytes
     distributed.client.loads = load_bytes  # that module imports the function by name
 
 
-class _Bytes(pickle.Unpickler):
-    """Reads bytes, in which Dask packs its errors, and nothing that another machine could name."""
+class _BytesUnpickler(pickle.Unpickler):
+    """An unpickler that refuses every class except `bytes`, in which Dask wraps its errors."""
 
     def find_class(self, module: str, name: str) -> Any:
         if (module, name) == ("builtins", "bytes"):
@@ -148,5 +166,5 @@ class _Bytes(pickle.Unpickler):
 
 
 def load_bytes(data: bytes, *, buffers: Any = ()) -> Any:
-    """Stands for Dask's own function, which loads anything. Raises TypeError."""
-    return _Bytes(io.BytesIO(data), buffers=buffers).load()
+    """Unpickle plain data only, as a replacement for Dask's `loads`. Raises TypeError for any class except `bytes`."""
+    return _BytesUnpickler(io.BytesIO(data), buffers=buffers).load()

@@ -1,7 +1,7 @@
-"""Processes on this machine for tasks that may hang, crash or be killed: nothing else notices.
+"""Run fleet tasks in local processes, so that a task that hangs, crashes or is killed affects no other task.
 
-A process does one task after the other, because a new one for each takes longer than to verify a small backup. If a
-task does not end well, its process ends with it.
+Processes are reused, because starting one takes longer than verifying a small backup. A process whose task times out
+or is cancelled is terminated and not reused.
 """
 
 from __future__ import annotations
@@ -21,12 +21,15 @@ from orchestrator.core.timeouts import LEAVE_S
 from orchestrator.ports import TaskLostError
 
 _CONTEXT = ForkContext() if sys.platform == "linux" else SpawnContext()
-"""A copy of this process has already imported what the work needs. On macOS, system libraries crash in a copy."""
+"""A forked process already has the modules that tasks need. On macOS, system libraries crash after a fork."""
 _PARENT_POLL_S = 1.0
 
 
 class LocalProcesses:
-    """Implements ``ports.Workplace``. Starts a process if all others have a task."""
+    """An executor that runs tasks in a pool of local processes; implements ``ports.Executor``.
+
+    ``work`` is the function that runs one task. A new process is started whenever all existing ones are busy.
+    """
 
     is_local = True
 
@@ -39,51 +42,54 @@ class LocalProcesses:
 
     async def __aexit__(self, *_: object) -> None:
         for worker in self._idle:
-            worker.process.kill()  # it has nothing to delete
+            worker.process.kill()  # an idle process has nothing to clean up
             worker.process.join()
 
     async def run_task(self, task: str, limit_s: float, zone: str = "") -> str:
-        """After the limit, or if this coroutine is cancelled, the work gets a Ctrl-C, and ends as a command does."""
+        """Run a task in a worker process and return its result. Raises TaskLostError if the process dies.
+
+        On a timeout or cancellation, the process receives SIGINT and cleans up as a command does after Ctrl-C.
+        """
         worker = self._idle.pop() if self._idle else _Worker(self._work)
         try:
             async with asyncio.timeout(limit_s):
-                answer = await worker.answer(task)
+                result = await worker.run_task(task)
         except (EOFError, ConnectionError):
             worker.process.join()
-            raise TaskLostError(f"its process ended without an answer (exit {worker.process.exitcode})") from None
+            raise TaskLostError(f"its process exited without a result (exit {worker.process.exitcode})") from None
         except BaseException:
             await worker.interrupt()
             raise
         self._idle.append(worker)
-        return answer
+        return result
 
 
 class _Worker:
-    """One process, and this end of the pipe to it."""
+    """A worker process, and the parent's end of the pipe to it."""
 
     def __init__(self, work: Callable[[str], str]) -> None:
-        self._channel, its = _CONTEXT.Pipe()
-        self.process = _CONTEXT.Process(target=_serve, args=(work, its, os.getpid()), daemon=True)
+        self._channel, child_channel = _CONTEXT.Pipe()
+        self.process = _CONTEXT.Process(target=_serve, args=(work, child_channel, os.getpid()), daemon=True)
         self.process.start()
-        its.close()
+        child_channel.close()
 
-    async def answer(self, task: str) -> str:
-        """Raises EOFError or ConnectionError if the process ends first."""
+    async def run_task(self, task: str) -> str:
+        """Send a task and return its result. Raises EOFError or ConnectionError if the process exits first."""
         self._channel.send(task)
-        await _readable(self._channel.fileno())
-        answer: str = self._channel.recv()
-        return answer
+        await _wait_readable(self._channel.fileno())
+        result: str = self._channel.recv()
+        return result
 
     async def interrupt(self) -> None:
-        """Ctrl-C, so that it can clean up; once more if something blocks it; then SIGKILL."""
+        """Stop the process: send SIGINT so that it can clean up, a second SIGINT if it is stuck, and then SIGKILL."""
         assert self.process.pid is not None
         try:
-            self._channel.send("")  # no other task after this one
+            self._channel.send("")  # an empty task tells the process to exit
             for _ in range(2):
                 os.kill(self.process.pid, signal.SIGINT)
                 with suppress(TimeoutError):
                     async with asyncio.timeout(LEAVE_S):
-                        return await _readable(self.process.sentinel)
+                        return await _wait_readable(self.process.sentinel)
         except (ProcessLookupError, ConnectionError):
             return None
         finally:
@@ -91,8 +97,8 @@ class _Worker:
             self.process.join()
 
 
-async def _readable(handle: int) -> None:
-    """Wait until the other end of a pipe has written something, or is closed."""
+async def _wait_readable(handle: int) -> None:
+    """Wait until the other end of a pipe has written something or has been closed."""
     loop, ready = asyncio.get_running_loop(), asyncio.Event()
     loop.add_reader(handle, ready.set)
     try:
@@ -102,9 +108,9 @@ async def _readable(handle: int) -> None:
 
 
 def _serve(work: Callable[[str], str], channel: Connection, parent: int) -> None:
-    """Do tasks until an empty one comes, or the parent is gone."""
-    os.setsid()  # a Ctrl-C on the terminal is for the parent, which then interrupts this process once
-    signal.signal(signal.SIGINT, signal.default_int_handler)  # a copy has the parent's handler
+    """Run tasks until an empty one arrives or the parent process exits."""
+    os.setsid()  # only the parent receives the terminal's Ctrl-C, and forwards it to this process once
+    signal.signal(signal.SIGINT, signal.default_int_handler)  # a forked process inherits the parent's handler
     threading.Thread(target=interrupt_if_orphaned, args=(parent,), daemon=True).start()
     with suppress(KeyboardInterrupt, asyncio.CancelledError):
         while os.getppid() == parent and (task := channel.recv()):
@@ -112,7 +118,10 @@ def _serve(work: Callable[[str], str], channel: Connection, parent: int) -> None
 
 
 def interrupt_if_orphaned(parent: int) -> None:
-    """Interrupt this process if its parent is gone. The pipe cannot tell: other processes have its end, too."""
+    """Wait until the parent process exits, then send SIGINT to this process.
+
+    The pipe does not reveal the parent's exit, because other workers have inherited the parent's end of it.
+    """
     while os.getppid() == parent:
         time.sleep(_PARENT_POLL_S)
     os.kill(os.getpid(), signal.SIGINT)

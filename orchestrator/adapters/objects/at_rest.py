@@ -23,7 +23,7 @@ class DecryptionError(ObjectError):
 
 @dataclass(frozen=True, slots=True)
 class Key:
-    """One key of an encryption configuration."""
+    """One key of an EncryptionConfiguration."""
 
     provider: str
     name: str
@@ -31,18 +31,23 @@ class Key:
 
     @property
     def prefix(self) -> bytes:
+        """The prefix of every etcd value that was encrypted with this key."""
         return ENCRYPTED + f"{self.provider}:v1:{self.name}:".encode()
 
 
 @dataclass(frozen=True, slots=True)
 class Keys:
-    """The keys at hand. ``source`` says where they are from, or why there are none."""
+    """The available decryption keys.
+
+    Attributes:
+        source: Where the keys come from or, if there are none, the reason. Error messages quote it.
+    """
 
     keys: tuple[Key, ...] = ()
     source: str = "pass the masters' configuration with --encryption-config"
 
     def decrypt(self, value: bytes, etcd_key: bytes) -> bytes:
-        """Return the plaintext of a stored value, which need not be encrypted. Raises ObjectError."""
+        """Return the plaintext of an etcd value. An unencrypted value is returned unchanged. Raises ObjectError."""
         encryption = encryption_of(value)
         if not encryption:
             return value
@@ -52,29 +57,29 @@ class Keys:
                 f"the object is encrypted at rest by the KMS provider {name}, which keeps its key: restore the "
                 "snapshot into a spare cluster whose API server reaches that provider, and read the object there"
             )
-        candidates = [it for it in self.keys if value.startswith(it.prefix)]
-        for key in candidates:  # a name may be used again for another resource, or on another master
-            plain = _DECRYPT[key.provider](key.secret, value[len(key.prefix) :], etcd_key)
-            if _is_object(plain):
-                return plain
-        why = self.source
+        candidates = [key for key in self.keys if value.startswith(key.prefix)]
+        for key in candidates:  # another resource or another master may use the same name for a different key
+            plaintext = _DECRYPTORS[key.provider](key.secret, value[len(key.prefix) :], etcd_key)
+            if _is_object(plaintext):
+                return plaintext
+        reason = self.source
         if self.keys:
-            why = f"{self.source} has {'another key of that name' if candidates else 'no such key'}"
-            why += "; pass the configuration of the snapshot's time with --encryption-config"
-        raise DecryptionError(f"the object is encrypted at rest with {provider} {name}: {why}")
+            reason = f"{self.source} has {'another key of that name' if candidates else 'no such key'}"
+            reason += "; pass the configuration from the time of the snapshot with --encryption-config"
+        raise DecryptionError(f"the object is encrypted at rest with {provider} {name}: {reason}")
 
 
 NO_KEYS = Keys()
 
 
 def parse_keys(text: bytes, source: str) -> Keys:
-    """Read an EncryptionConfiguration. Raises UsageError, which never quotes the file."""
+    """Parse the keys of an EncryptionConfiguration. Raises UsageError, whose message never quotes the file."""
     try:
         keys = tuple(
             Key(name, str(key["name"]), b64decode(str(key["secret"])))
             for rule in yaml.safe_load(text)["resources"]
             for provider in rule["providers"]
-            for name in _DECRYPT
+            for name in _DECRYPTORS
             for key in (provider.get(name) or {}).get("keys") or ()
         )
     except (yaml.YAMLError, AttributeError, LookupError, RecursionError, TypeError, ValueError):
@@ -84,12 +89,15 @@ def parse_keys(text: bytes, source: str) -> Keys:
     return Keys(keys, source if keys else f"{source} has no aescbc, aesgcm or secretbox key")
 
 
-def _is_object(plain: bytes) -> bool:
-    """CBC has no authentication, so the wrong key can give random bytes with a valid padding."""
-    return plain.startswith((PREFIX, CBOR, b'{"'))
+def _is_object(plaintext: bytes) -> bool:
+    """Return whether the bytes start like a Kubernetes object.
+
+    CBC has no authentication, so a wrong key can produce random bytes with valid padding.
+    """
+    return plaintext.startswith((PREFIX, CBOR, b'{"'))
 
 
-def _cbc(secret: bytes, data: bytes, _etcd_key: bytes) -> bytes:
+def _decrypt_cbc(secret: bytes, data: bytes, _etcd_key: bytes) -> bytes:
     from cryptography.hazmat.primitives.ciphers import Cipher, algorithms, modes
     from cryptography.hazmat.primitives.padding import PKCS7
 
@@ -101,7 +109,7 @@ def _cbc(secret: bytes, data: bytes, _etcd_key: bytes) -> bytes:
         return b""
 
 
-def _gcm(secret: bytes, data: bytes, etcd_key: bytes) -> bytes:
+def _decrypt_gcm(secret: bytes, data: bytes, etcd_key: bytes) -> bytes:
     from cryptography.exceptions import InvalidTag
     from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
@@ -111,7 +119,7 @@ def _gcm(secret: bytes, data: bytes, etcd_key: bytes) -> bytes:
         return b""
 
 
-def _secretbox(secret: bytes, data: bytes, _etcd_key: bytes) -> bytes:
+def _decrypt_secretbox(secret: bytes, data: bytes, _etcd_key: bytes) -> bytes:
     from nacl.exceptions import CryptoError
     from nacl.secret import SecretBox
 
@@ -121,5 +129,9 @@ def _secretbox(secret: bytes, data: bytes, _etcd_key: bytes) -> bytes:
         return b""
 
 
-_DECRYPT: dict[str, Callable[[bytes, bytes, bytes], bytes]] = {"aescbc": _cbc, "aesgcm": _gcm, "secretbox": _secretbox}
-"""Each returns nothing if the key is wrong. Their libraries are loaded only when an object needs them."""
+_DECRYPTORS: dict[str, Callable[[bytes, bytes, bytes], bytes]] = {
+    "aescbc": _decrypt_cbc,
+    "aesgcm": _decrypt_gcm,
+    "secretbox": _decrypt_secretbox,
+}
+"""Each function returns empty bytes if the key is wrong, and imports its library only when an object needs it."""

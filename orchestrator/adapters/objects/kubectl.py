@@ -1,7 +1,7 @@
-"""The API server of a kubeconfig on this laptop, through kubectl: it logs in as the file says, by any means.
+"""Reach an API server through `kubectl proxy`, which supports every login method that a kubeconfig can specify.
 
-`kubectl proxy` listens on a socket in a private folder, so nobody else can use the login. A shell supervises it: when
-this process ends, in whatever way, the shell's standard input ends, and kubectl with it.
+The proxy listens on a socket in a private directory, so other users cannot use the login. A shell supervises the
+proxy. However this process exits, the shell's standard input closes, and the shell then kills kubectl.
 """
 
 from __future__ import annotations
@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import http.client
 import json
+import math
 import shutil
 import subprocess
 import tempfile
@@ -37,68 +38,76 @@ _CONNECTIONS = 6
 
 
 class Kubectl:
-    """An API server. Use it as a context; ``cluster`` is its name in the kubeconfig, ``server`` its address."""
+    """An API client that goes through `kubectl proxy`; implements ``ports.ApiClient``.
+
+    Use it as a context manager.
+
+    Attributes:
+        cluster: The cluster's name in the kubeconfig.
+        server: The API server's URL.
+    """
 
     def __init__(self, kubeconfig: Path) -> None:
-        """Raises UsageError without kubectl, or if it cannot read the file."""
-        program = shutil.which("kubectl")
-        if not program:
-            raise UsageError("kubectl is not installed: without --kubeconfig, a master asks its API server")
-        self._argv = [program, f"--kubeconfig={kubeconfig.expanduser().absolute()}"]
-        view = [*self._argv, "config", "view", "--minify", "--output=json"]  # without the secrets
-        shown = subprocess.run(view, capture_output=True, text=True, check=False, timeout=ANSWER_S)
+        """Read the kubeconfig's current cluster. Raises UsageError if kubectl is missing or cannot read the file."""
+        binary = shutil.which("kubectl")
+        if not binary:
+            raise UsageError("kubectl is not installed: omit --kubeconfig to reach the API server through a master")
+        self._argv = [binary, f"--kubeconfig={kubeconfig.expanduser().absolute()}"]
+        view_argv = [*self._argv, "config", "view", "--minify", "--output=json"]  # without the secrets
+        process = subprocess.run(view_argv, capture_output=True, text=True, check=False, timeout=ANSWER_S)
         try:
-            found = json.loads(shown.stdout)["clusters"][0]
-            self.cluster, self.server = str(found["name"]), str(found["cluster"]["server"])
+            entry = json.loads(process.stdout)["clusters"][0]
+            self.cluster, self.server = str(entry["name"]), str(entry["cluster"]["server"])
         except (ValueError, LookupError, TypeError) as error:
-            why = shown.stderr.strip() or "it names no cluster"
-            raise UsageError(f"kubectl cannot use {kubeconfig}: {why}") from error
+            reason = process.stderr.strip() or "it names no cluster"
+            raise UsageError(f"kubectl cannot use {kubeconfig}: {reason}") from error
 
     def __enter__(self) -> Self:
-        self._folder = Path(tempfile.mkdtemp(prefix="orchestrator-"))
-        argv = [*self._argv, "proxy", f"--unix-socket={self._socket}", "--reject-paths=^$"]
+        self._directory = Path(tempfile.mkdtemp(prefix="orchestrator-"))
+        argv = [*self._argv, "proxy", f"--unix-socket={self._socket_path}", "--reject-paths=^$"]
         if urlsplit(self.server).path.strip("/"):  # Rancher: without the path, requests go to its own cluster
             argv.append("--append-server-path")
-        with self._log.open("wb") as log:
-            words = ["sh", "-c", _SUPERVISOR, "sh", *argv]
-            self._process = subprocess.Popen(words, stdin=subprocess.PIPE, stderr=log, start_new_session=True)
+        with self._log_path.open("wb") as log:
+            supervisor_argv = ["sh", "-c", _SUPERVISOR, "sh", *argv]
+            self._process = subprocess.Popen(supervisor_argv, stdin=subprocess.PIPE, stderr=log, start_new_session=True)
         return self
 
     def __exit__(self, *_: object) -> None:
         assert self._process.stdin is not None
         self._process.stdin.close()
         self._process.wait(CONNECT_S)
-        shutil.rmtree(self._folder)
+        shutil.rmtree(self._directory)
 
     @property
-    def _socket(self) -> Path:
-        return self._folder / "api"
+    def _socket_path(self) -> Path:
+        return self._directory / "api"
 
     @property
-    def _log(self) -> Path:
-        return self._folder / "log"
+    def _log_path(self) -> Path:
+        return self._directory / "log"
 
     async def send_requests(self, requests: Sequence[ApiRequest]) -> tuple[ApiResponse, ...]:
-        await asyncio.to_thread(self._wait)
-        size = -(-len(requests) // _CONNECTIONS) or 1
-        shares = (requests[start : start + size] for start in range(0, len(requests), size))
-        answers = await asyncio.gather(*(asyncio.to_thread(self._ask, share) for share in shares))
-        return tuple(answer for share in answers for answer in share)
+        """Send the requests over several connections, and return the responses in the order of the requests."""
+        await asyncio.to_thread(self._wait_for_proxy)
+        size = math.ceil(len(requests) / _CONNECTIONS) or 1
+        batches = (requests[start : start + size] for start in range(0, len(requests), size))
+        results = await asyncio.gather(*(asyncio.to_thread(self._send_batch, batch) for batch in batches))
+        return tuple(response for responses in results for response in responses)
 
-    def _ask(self, requests: Sequence[ApiRequest]) -> tuple[ApiResponse, ...]:
-        connection = SocketConnection(self._socket, ANSWER_S)
+    def _send_batch(self, requests: Sequence[ApiRequest]) -> tuple[ApiResponse, ...]:
+        connection = SocketConnection(self._socket_path, ANSWER_S)
         try:
             return tuple(_send(connection, request) for request in requests)
         finally:
             connection.close()
 
-    def _wait(self) -> None:
-        """Wait until kubectl listens. Raises UnreachableError with its last words."""
-        until_s = time.monotonic() + CONNECT_S
-        while not self._socket.exists():
-            if self._process.poll() is not None or time.monotonic() > until_s:
-                said = self._log.read_text("utf-8", "replace").strip().splitlines()
-                raise UnreachableError(f"kubectl does not reach {self.server}: {said[-1] if said else 'no answer'}")
+    def _wait_for_proxy(self) -> None:
+        """Wait until kubectl listens on its socket. Raises UnreachableError with the last line of kubectl's stderr."""
+        deadline_s = time.monotonic() + CONNECT_S
+        while not self._socket_path.exists():
+            if self._process.poll() is not None or time.monotonic() > deadline_s:
+                lines = self._log_path.read_text("utf-8", "replace").strip().splitlines()
+                raise UnreachableError(f"kubectl cannot reach {self.server}: {lines[-1] if lines else 'no response'}")
             time.sleep(_POLL_S)
 
 

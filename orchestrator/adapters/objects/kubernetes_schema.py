@@ -1,4 +1,4 @@
-"""The table of Kubernetes' built-in kinds; `make kubernetes-schema` writes it."""
+"""Load the schema table of Kubernetes' built-in kinds, which `make kubernetes-schema` generates."""
 
 from __future__ import annotations
 
@@ -11,6 +11,6 @@ TABLE = Path(__file__).with_name("kubernetes_schema.json")
 
 
 def read_schema() -> Schema:
-    """Read the table that is part of the program."""
+    """Read the schema table that ships with the package."""
     table = json.loads(TABLE.read_bytes())
     return Schema(table["kinds"], table["structs"])

@@ -1,7 +1,7 @@
-"""An API server that runs on this laptop for a few seconds, on a throw-away etcd.
+"""Run a temporary kube-apiserver on the laptop for a few seconds, on top of a temporary etcd.
 
-It listens on loopback, with a certificate of its own and a token that only this process knows. It calls nothing of the
-snapshot's cluster: no webhook, no other API server.
+The server listens on loopback, with its own certificate and a token that only this process knows. It never contacts
+the cluster that the snapshot came from: it calls no webhooks and no other API servers.
 """
 
 from __future__ import annotations
@@ -33,7 +33,11 @@ from orchestrator.errors import UsageError
 
 @dataclass(frozen=True, slots=True)
 class ApiProgram:
-    """An API server's program, and the encryption configuration of the masters, if they have one."""
+    """A kube-apiserver binary on the laptop.
+
+    Attributes:
+        encryption: The path of the masters' encryption configuration, if they have one.
+    """
 
     path: str
     version: str
@@ -41,50 +45,56 @@ class ApiProgram:
 
 
 def find_api_server(path: Path | None, encryption: Path | None, *, is_needed: bool) -> ApiProgram | None:
-    """The given program, or the one on the PATH; None if there is none. Raises UsageError."""
-    found = shutil.which(str(path.absolute()) if path else API_SERVER)
-    if not found:
+    """Return the kube-apiserver at ``path`` or, without a path, the one on the PATH.
+
+    If there is none, return None, or raise UsageError if ``required`` is set.
+    """
+    binary = shutil.which(str(path.absolute()) if path else API_SERVER)
+    if not binary:
         if is_needed:
-            raise UsageError(f"no program {path or API_SERVER}: name it with --kube-apiserver")
+            raise UsageError(f"cannot find the executable {path or API_SERVER}: name it with --kube-apiserver")
         return None
-    return ApiProgram(found, version_of(found).removeprefix("Kubernetes "), encryption)
+    return ApiProgram(binary, version_of(binary).removeprefix("Kubernetes "), encryption)
 
 
 class ThrowawayApi:
-    """The API server of an etcd that runs. It ends with that. ``prefix`` is that of the keys."""
+    """A temporary API server that uses a running temporary etcd and stops with it.
 
-    def __init__(self, program: ApiProgram, member: ThrowawayEtcd, prefix: str) -> None:
-        import asyncssh  # as large as all else together, and a rehearsal with etcd alone needs no key
+    ``prefix`` is the prefix of Kubernetes' keys in etcd.
+    """
 
-        self._folder, self._port, token = member.folder, free_port(), secrets.token_urlsafe(32)
+    def __init__(self, binary: ApiProgram, etcd: ThrowawayEtcd, prefix: str) -> None:
+        import asyncssh  # as slow to import as everything else together, and only needed here to generate a key
+
+        self._directory, self._port, token = etcd.folder, free_port(), secrets.token_urlsafe(32)
         self._connection: http.client.HTTPSConnection | None = None
         self._headers = {"Authorization": f"Bearer {token}"}
         key = asyncssh.generate_private_key("ecdsa-sha2-nistp256").export_private_key("pkcs1-pem").decode()
-        texts = {TOKEN: f'{token},rehearsal,1,"system:masters"\n', KEY: key, EGRESS: json.dumps(NOWHERE)}
-        for name, text in texts.items():  # the folder is private
-            (self._folder / name).write_text(text, encoding="utf-8")
-        options = server_options(prefix, str(program.encryption.absolute()) if program.encryption else "")
-        member.start(API_SERVER, (program.path, *options, f"--secure-port={self._port}"))
+        files = {TOKEN: f'{token},rehearsal,1,"system:masters"\n', KEY: key, EGRESS: json.dumps(NOWHERE)}
+        for name, text in files.items():  # only the owner can read the directory, so these secrets are safe
+            (self._directory / name).write_text(text, encoding="utf-8")
+        options = server_options(prefix, str(binary.encryption.absolute()) if binary.encryption else "")
+        etcd.start(API_SERVER, (binary.path, *options, f"--secure-port={self._port}"))
 
     @property
     def is_ready(self) -> bool:
-        """Whether `/readyz` says so."""
+        """Whether `/readyz` reports that the server is ready."""
         return self._get("/readyz", "text/plain")[0] == HTTPStatus.OK
 
-    def ask(self, path: str, media: str = JSON) -> ApiResponse:
-        """Its answer to a GET, as this media type."""
-        return read_answer(*self._get(path, media))
+    def ask(self, path: str, media_type: str = JSON) -> ApiResponse:
+        """Send a GET request that accepts the given media type, and return the response."""
+        return read_answer(*self._get(path, media_type))
 
-    def _get(self, path: str, media: str) -> tuple[int, str]:
-        """Status and body; 0 without an answer."""
+    def _get(self, path: str, media_type: str) -> tuple[int, str]:
+        """Return the status and body of a GET request. The status is 0 if there is no response."""
         try:
             if self._connection is None:
                 context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-                context.load_verify_locations(self._folder / CERTIFICATES / "apiserver.crt")
+                context.load_verify_locations(self._directory / CERTIFICATES / "apiserver.crt")
                 self._connection = http.client.HTTPSConnection(
                     "127.0.0.1", self._port, timeout=ANSWER_S, context=context
                 )
-            self._connection.request("GET", path, headers={**self._headers, "Accept": media})
+            self._connection.request("GET", path, headers={**self._headers, "Accept": media_type})
             response = self._connection.getresponse()
             return response.status, response.read().decode("utf-8", "replace")
         except (OSError, http.client.HTTPException):

@@ -1,7 +1,7 @@
-"""An etcd that runs on this laptop for a few seconds, with the content of a snapshot.
+"""Run a temporary etcd on the laptop for a few seconds, restored from a snapshot.
 
-It listens on sockets in a private folder, so nobody else can ask it. A shell supervises it: when this process ends, in
-whatever way, the shell's standard input ends. Then it kills etcd and deletes what etcd has written.
+etcd listens on sockets in a private directory, so other users cannot query it. A shell supervises etcd. However this
+process exits, the shell's standard input closes, and the shell then kills etcd and deletes its files.
 """
 
 from __future__ import annotations
@@ -25,13 +25,14 @@ from orchestrator.core.rehearsal.api import CLIENT
 from orchestrator.errors import UsageError
 
 _PEER, _RESTORED, _ENDED, _LOG = "peer:0", "restored", "ended", "log"
-_LEAVE_S, _ASK_S = 60.0, 60.0
-_ANY_PROCESSOR = "ETCD_UNSUPPORTED_ARCH"
-"""No setting: etcd 3.4 does not start on ARM without it."""
+_CLEANUP_S, _QUERY_S = 60.0, 60.0
+_ARCH_VARIABLE = "ETCD_UNSUPPORTED_ARCH"
+"""The only ETCD variable that is passed on to etcd: etcd 3.4 does not start on ARM without it."""
+# Arguments: working directory, restore tool, snapshot, data directory, whether to skip the hash check, etcd binary.
 _SUPERVISOR = f"""
 cd "$1" || exit
 exec 3<&0
-trap : TERM # for this shell alone: what it starts ends
+trap : TERM # this shell survives SIGTERM, but the commands that it starts do not
 {{
     ETCDCTL_API=3 "$2" snapshot restore "$3" --data-dir "$4" --skip-hash-check="$5" --name rehearsal \\
         --initial-cluster rehearsal=unix://{_PEER} --initial-advertise-peer-urls unix://{_PEER} &&
@@ -44,11 +45,11 @@ trap : TERM # for this shell alone: what it starts ends
 member=$!
 {{
     trap : TERM
-    while read -r client; do # `start` asks for it
+    while read -r client; do # each line names a script that `start_client` has written
         {{ sh "$client" >"$client.log" 2>&1 </dev/null 3<&-; : >"$client.{_ENDED}"; }} &
     done
     for client in *.pid; do test -e "$client" && kill -KILL "$(cat "$client")"; done
-    kill -TERM 0 # after the clients: it also ends the shells that would still write into the folder
+    kill -TERM 0 # after the clients: this also stops the subshells that would still write into the directory
     for _ in 1 2 3 4 5 6 7 8 9 10; do kill -0 "$member" && sleep 0.2; done
     kill -KILL "$member"
     cd / && rm -rf "$1" "$4"
@@ -56,13 +57,19 @@ member=$!
 wait "$member" 2>/dev/null # dash would print "Terminated"
 : >{_ENDED}
 wait
-wait # a signal ends the first one early
+wait # a signal interrupts the first wait
 """
 
 
 @dataclass(frozen=True, slots=True)
 class Programs:
-    """etcd, the program that restores for it, and their version."""
+    """The etcd binaries for a rehearsal.
+
+    Attributes:
+        etcd: The path of the etcd server.
+        tool: The path of the tool that restores a snapshot: etcdutl or etcdctl.
+        version: The server's version.
+    """
 
     etcd: str
     tool: str
@@ -70,16 +77,15 @@ class Programs:
 
 
 def find_programs(folder: Path | None) -> Programs:
-    """Find etcd with etcdutl, or with etcdctl before 3.5, in a folder or on the PATH. Raises UsageError."""
-    where = str(folder) if folder else None
-    etcd = shutil.which("etcd", path=where)
-    tool = shutil.which("etcdutl", path=where) or shutil.which("etcdctl", path=where)
+    """Find etcd and etcdutl (etcdctl before 3.5) in ``directory``, or else on the PATH. Raises UsageError."""
+    search_path = str(folder) if folder else None
+    etcd = shutil.which("etcd", path=search_path)
+    tool = shutil.which("etcdutl", path=search_path) or shutil.which("etcdctl", path=search_path)
     if not etcd or not tool:
         missing = "etcdutl" if etcd else "etcd"
         raise UsageError(
-            f"no {missing} in {folder or 'the PATH'}: rehearse on a host, with --on HOST; or unpack a release from "
-            "https://github.com/etcd-io/etcd/releases, of the version that your masters run, and name its folder with "
-            "--etcd"
+            f"no {missing} in {folder or 'the PATH'}: rehearse on a host with --on HOST, or unpack the release that "
+            "your masters run from https://github.com/etcd-io/etcd/releases and name its directory with --etcd"
         )
     return Programs(
         str(Path(etcd).absolute()),
@@ -88,34 +94,41 @@ def find_programs(folder: Path | None) -> Programs:
     )
 
 
-def version_of(program: str) -> str:
-    """The first line that it prints for `--version`. Raises UsageError if it does not run here."""
+def version_of(binary: str) -> str:
+    """Return the first line that a binary prints for `--version`. Raises UsageError if it cannot run here."""
     try:
-        told = subprocess.run(
-            [program, "--version"], capture_output=True, check=False, timeout=_ASK_S, env=_environment()
+        process = subprocess.run(
+            [binary, "--version"], capture_output=True, check=False, timeout=_QUERY_S, env=_environment()
         )
     except (OSError, subprocess.TimeoutExpired) as error:
-        why = error.strerror if isinstance(error, OSError) else "it does not answer"
-        raise UsageError(f"{program} does not run here: {why}; take the one for this machine") from error
-    return told.stdout.decode("utf-8", "replace").partition("\n")[0].strip() or "unknown"
+        reason = error.strerror if isinstance(error, OSError) else "it timed out"
+        raise UsageError(f"{binary} does not run here: {reason}; use a binary built for this machine") from error
+    return process.stdout.decode("utf-8", "replace").partition("\n")[0].strip() or "unknown"
 
 
 def _environment() -> dict[str, str]:
-    """Without etcd's settings: with ETCD_CONFIG_FILE it would ignore our options, and start on somebody's real data."""
-    return {name: text for name, text in os.environ.items() if not name.startswith("ETCD") or name == _ANY_PROCESSOR}
+    """Return this process's environment without etcd's settings.
+
+    With ETCD_CONFIG_FILE set, etcd would ignore our options and start on somebody's real data.
+    """
+    return {name: text for name, text in os.environ.items() if not name.startswith("ETCD") or name == _ARCH_VARIABLE}
 
 
 class ThrowawayEtcd:
-    """One member. Use it as a context; ``data`` is a folder that does not exist yet, on a disk with enough room.
+    """A temporary single-member etcd, restored from a snapshot. Use it as a context manager.
 
-    ``folder`` is private, and deleted at the end. Its clients find etcd there at ``CLIENT``.
+    ``data_directory`` must not exist yet, and its disk must have enough free space. ``is_hashed`` says whether the
+    snapshot ends with a hash that the restore can check.
+
+    Attributes:
+        directory: A private working directory, deleted on exit. Clients that run in it reach etcd at ``CLIENT``.
     """
 
-    def __init__(self, programs: Programs, snapshot: Path, data: Path, *, is_hashed: bool) -> None:
+    def __init__(self, binaries: Programs, snapshot: Path, data_directory: Path, *, is_hashed: bool) -> None:
         self.folder = Path(tempfile.mkdtemp(prefix="orchestrator-"))  # a socket's path must be short
-        skip = "false" if is_hashed else "true"
-        words = (self.folder, programs.tool, snapshot.absolute(), data, skip, programs.etcd)
-        argv = ["sh", "-c", _SUPERVISOR, "sh", *map(str, words)]
+        skip_hash_check = "false" if is_hashed else "true"
+        arguments = (self.folder, binaries.tool, snapshot.absolute(), data_directory, skip_hash_check, binaries.etcd)
+        argv = ["sh", "-c", _SUPERVISOR, "sh", *map(str, arguments)]
         self._process = subprocess.Popen(argv, stdin=subprocess.PIPE, start_new_session=True, env=_environment())
 
     def __enter__(self) -> Self:
@@ -126,14 +139,14 @@ class ThrowawayEtcd:
     ) -> None:
         assert self._process.stdin is not None
         self._process.stdin.close()
-        self._process.wait(_LEAVE_S)
-        if self._process.returncode < 0:  # somebody has killed the shell
+        self._process.wait(_CLEANUP_S)
+        if self._process.returncode < 0:  # the shell was killed before it could clean up
             with suppress(ProcessLookupError):
                 os.killpg(self._process.pid, signal.SIGKILL)
             shutil.rmtree(self.folder, ignore_errors=True)
 
     def start(self, name: str, argv: Sequence[str]) -> None:
-        """Run a client of this etcd in its folder, as long as etcd runs. `NAME.log` receives its output."""
+        """Start a client of this etcd in the working directory, with its output in `NAME.log`. It stops with etcd."""
         (self.folder / name).write_text(f"echo $$ >{name}.pid\nexec {shlex.join(argv)}\n", encoding="utf-8")
         assert self._process.stdin is not None
         self._process.stdin.write(f"{name}\n".encode())
@@ -145,18 +158,21 @@ class ThrowawayEtcd:
         return (self.folder / _RESTORED).exists()
 
     def has_ended(self, client: str = "") -> bool:
-        """Whether the tool or etcd has ended, or a client: none of them should."""
+        """Return whether the named client has exited or, without a name, whether etcd or the restore has.
+
+        Either means a failure, because these processes are meant to run until the context exits.
+        """
         return (self.folder / (f"{client}.{_ENDED}" if client else _ENDED)).exists()
 
     def last_words(self, client: str = "") -> str:
-        """The end of what the tool and etcd have said, or a client."""
+        """Return the last line that the named client has logged or, without a name, that etcd or the restore has."""
         log = self.folder / (f"{client}.{_LOG}" if client else _LOG)
         lines = log.read_text("utf-8", "replace").strip().splitlines() if log.exists() else []
         return lines[-1] if lines else ""
 
     def ask(self, path: str, body: str) -> str:
-        """The answer of its peer port; empty if it does not answer yet."""
-        connection = SocketConnection(self.folder / _PEER, _ASK_S)
+        """Send a GET request to etcd's peer socket and return the body, or an empty string if there is no response."""
+        connection = SocketConnection(self.folder / _PEER, _QUERY_S)
         try:
             connection.request("GET", path, body)
             return connection.getresponse().read().decode("utf-8", "replace")

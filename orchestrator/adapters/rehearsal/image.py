@@ -1,4 +1,4 @@
-"""Programs out of a container image, by this laptop's Docker. No container runs for it."""
+"""Copy binaries out of a container image with the laptop's Docker, without starting a container."""
 
 from __future__ import annotations
 
@@ -9,27 +9,30 @@ from pathlib import Path
 
 from orchestrator.errors import UsageError
 
-_FOLDER = "/usr/local/bin"
-"""Where the images of etcd and Kubernetes have their programs."""
-_COPY = f"""
-engine=$1 image=$2 folder=$3
+_BIN_DIRECTORY = "/usr/local/bin"
+"""The directory that holds the binaries in the images of etcd and Kubernetes."""
+_COPY_SCRIPT = f"""
+docker=$1 image=$2 directory=$3
 shift 3
-made=$("$engine" create -- "$image" none) || exit
-for name; do "$engine" cp -L "$made:{_FOLDER}/$name" "$folder/$name" 2>/dev/null && found=yes; done
-"$engine" rm --volumes "$made" >/dev/null
-[ -n "$found" ] || {{ echo "{_FOLDER} has none of: $*" >&2; exit 1; }}
+container=$("$docker" create -- "$image" none) || exit
+for name; do "$docker" cp -L "$container:{_BIN_DIRECTORY}/$name" "$directory/$name" 2>/dev/null && found=yes; done
+"$docker" rm --volumes "$container" >/dev/null
+[ -n "$found" ] || {{ echo "{_BIN_DIRECTORY} has none of: $*" >&2; exit 1; }}
 """
 
 
-def copy_programs(image: str, names: Sequence[str], folder: Path) -> None:
-    """Copy those of the programs that the image has. Raises UsageError if it has none, or cannot be had."""
-    engine = shutil.which("docker")
-    if not engine:
-        raise UsageError("--image needs the program docker: name a folder with --etcd instead")
-    argv = ["sh", "-c", _COPY, "sh", engine, image, str(folder), *names]
-    # In its own session, and never killed: the shell removes its container, however this process ends.
+def copy_programs(image: str, names: Sequence[str], directory: Path) -> None:
+    """Copy the named binaries from the image into ``directory``, skipping those that the image lacks.
+
+    Raises UsageError if the image has none of them or is not available.
+    """
+    docker = shutil.which("docker")
+    if not docker:
+        raise UsageError("--image needs docker, which is not installed: name a directory with --etcd instead")
+    argv = ["sh", "-c", _COPY_SCRIPT, "sh", docker, image, str(directory), *names]
+    # The shell has its own session and is never killed, so it removes the container however this process exits.
     with subprocess.Popen(argv, stderr=subprocess.PIPE, text=True, start_new_session=True) as shell:
-        _, said = shell.communicate()
+        _, stderr = shell.communicate()
     if shell.returncode:
-        why = said.strip().rpartition("\n")[2]
-        raise UsageError(f"no programs from the image {image}: {why}")
+        reason = stderr.strip().rpartition("\n")[2]
+        raise UsageError(f"cannot copy binaries from the image {image}: {reason}")

@@ -1,7 +1,8 @@
-"""The laptop's history of a run: one line per event, each with a checksum.
+"""The journal: the laptop's record of a run, with one checksummed line per event.
 
-A line is the first 16 hex digits of the sha256 of its JSON, a blank, the JSON. It is history only: the hosts are
-the truth. So no step waits for the laptop's disk: a killed process loses no line, a power cut the newest ones.
+Each line consists of the first 16 hex digits of the JSON's sha256, a space and the JSON. The journal is only history;
+the state of a run is on the hosts. Therefore no step waits for an fsync on the laptop. A killed process loses no
+lines, but a power failure may lose the newest ones.
 """
 
 from __future__ import annotations
@@ -19,35 +20,36 @@ from typing import Any
 from orchestrator.formats import FormatError, check_format
 
 JOURNAL_FORMAT = 1
-"""Each `attempt` event has the format of the events that follow it. Without a number it is 1."""
+"""The current format. Each `attempt` event states the format of the events that follow it; the default is 1."""
 
 
 class FileJournal:
-    """Appends to ``folder/journal.jsonl``. Implements ``ports.Journal``.
+    """A journal that appends to ``directory/journal.jsonl``; implements ``ports.Journal``.
 
-    A line that a crash or a full disk cut short stays; the event ``torn`` after it says so. The file is locked as long
-    as the process lives: see `is_abandoned`.
+    A line that was truncated by a crash or a full disk stays in the file, and is followed by a ``torn`` event. The
+    file stays locked while the process is alive, which `is_abandoned` relies on.
     """
 
-    def __init__(self, folder: Path, now_utc: Callable[[], str]) -> None:
-        folder.mkdir(mode=0o700, parents=True, exist_ok=True)
-        self._folder = folder
+    def __init__(self, directory: Path, now_utc: Callable[[], str]) -> None:
+        directory.mkdir(mode=0o700, parents=True, exist_ok=True)
+        self._directory = directory
         self._now_utc = now_utc
-        self._file = os.open(folder / "journal.jsonl", os.O_RDWR | os.O_CREAT | os.O_APPEND, 0o600)
-        with contextlib.suppress(OSError):  # held by another run's process, or a filesystem without locks
+        self._file = os.open(directory / "journal.jsonl", os.O_RDWR | os.O_CREAT | os.O_APPEND, 0o600)
+        with contextlib.suppress(OSError):  # another process holds the lock, or the filesystem has no locks
             fcntl.flock(self._file, fcntl.LOCK_EX | fcntl.LOCK_NB)
         size = os.fstat(self._file).st_size
         self._is_torn = size > 0 and os.pread(self._file, 1, size - 1) != b"\n"
 
     @property
     def directory(self) -> Path:
-        return self._folder
+        """The directory that contains the journal file."""
+        return self._directory
 
     def write(self, kind: str, **fields: Any) -> None:
         """Append an event. Raises OSError if the laptop's disk is full."""
-        text = _line({"at_utc": self._now_utc(), "kind": kind, **fields})
+        text = _format_line({"at_utc": self._now_utc(), "kind": kind, **fields})
         if self._is_torn:
-            text = "\n" + _line({"kind": "torn"}) + text
+            text = "\n" + _format_line({"kind": "torn"}) + text
         data = text.encode()
         written = os.write(self._file, data)
         self._is_torn = written < len(data)
@@ -55,17 +57,18 @@ class FileJournal:
             raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
 
     def close(self) -> None:
+        """Flush the journal to disk and close it."""
         with contextlib.suppress(OSError):
             os.fsync(self._file)
         os.close(self._file)
 
 
-def is_abandoned(folder: Path, attempt: str) -> bool:
-    """Return whether that attempt ran on this laptop, and its process is gone."""
-    names = [event["attempt"] for event in read_journal(folder) if event["kind"] == "attempt"]
-    if not names or names[-1] != attempt:
+def is_abandoned(directory: Path, attempt: str) -> bool:
+    """Return whether this is the journal's latest attempt, and the process that ran it has exited."""
+    attempts = [event["attempt"] for event in read_journal(directory) if event["kind"] == "attempt"]
+    if not attempts or attempts[-1] != attempt:
         return False
-    with (folder / "journal.jsonl").open("rb") as file:
+    with (directory / "journal.jsonl").open("rb") as file:
         try:
             fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except OSError:
@@ -73,14 +76,17 @@ def is_abandoned(folder: Path, attempt: str) -> bool:
     return True
 
 
-def read_journal(folder: Path) -> Iterator[dict[str, Any]]:
+def read_journal(directory: Path) -> Iterator[dict[str, Any]]:
     """Yield the events of a run, in order.
 
-    Three kinds are not the run's own: ``torn``, a line that was cut short; ``damaged``, a line whose checksum no longer
-    matches; and ``unreadable``, which stands for a whole attempt in a format that this release does not know.
+    Problems with the journal itself are reported as events of three extra kinds:
+
+    - ``torn``: a line was truncated.
+    - ``damaged``: a line does not match its checksum.
+    - ``unreadable``: a whole attempt is in a format that this release does not know.
     """
     is_readable = True
-    for event in _read_events(folder / "journal.jsonl"):
+    for event in _read_events(directory / "journal.jsonl"):
         if event["kind"] == "attempt":
             try:
                 check_format(event.get("format", 1), JOURNAL_FORMAT)
@@ -96,25 +102,25 @@ def _read_events(path: Path) -> Iterator[dict[str, Any]]:
     if not path.exists():
         return
     lines = path.read_text(encoding="utf-8-sig", errors="replace").split("\n")
-    events = [_event(line) for line in lines[:-1]]
+    events = [_parse_line(line) for line in lines[:-1]]
     for number, event in enumerate(events, start=1):
-        following = events[number] if number < len(events) else None
+        next_event = events[number] if number < len(events) else None
         if event and event["kind"] != "torn":
             yield event
         elif event is None:
-            was_torn = following is not None and following["kind"] == "torn"
+            was_torn = next_event is not None and next_event["kind"] == "torn"
             yield {"kind": "torn" if was_torn else "damaged", "line": number}
     if lines[-1]:
         yield {"kind": "torn", "line": len(lines)}
 
 
-def _line(event: dict[str, Any]) -> str:
+def _format_line(event: dict[str, Any]) -> str:
     text = json.dumps(event, sort_keys=True, default=str)
     return f"{_checksum(text)} {text}\n"
 
 
-def _event(line: str) -> dict[str, Any] | None:
-    """Parse a line; None if its checksum does not match."""
+def _parse_line(line: str) -> dict[str, Any] | None:
+    """Return the event in a line, or None if the checksum does not match."""
     checksum, _, text = line.partition(" ")
     if checksum != _checksum(text):
         return None

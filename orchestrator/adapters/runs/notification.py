@@ -1,4 +1,4 @@
-"""Tells people: by a web address of their own, or by mail, Slack, Teams and whatever else apprise knows."""
+"""Send notifications to a webhook, or through apprise to email, Slack, Teams and other services."""
 
 from __future__ import annotations
 
@@ -14,28 +14,34 @@ from orchestrator.core.timeouts import NOTIFY_S
 
 
 def send(address: str, report: Mapping[str, Any]) -> str:
-    """Send a report; return why that has failed, or nothing. A web address gets it whole, as JSON; all others get its
-    title and its first sentence. The address may contain a password: it is in no text."""
+    """Send a report, and return the reason for a failure or an empty string on success.
+
+    An HTTP(S) address receives the whole report as JSON. Any other address receives only its title and first sentence.
+    The returned text never includes the address, which may contain a password.
+    """
     scheme = address.partition(":")[0]
     try:
-        return _post(address, report) if scheme in ("http", "https") else _tell(address, report)
+        return _post(address, report) if scheme in ("http", "https") else _send_with_apprise(address, report)
     except ModuleNotFoundError as error:
         return f"{scheme} needs a library that is not installed: {error.name}"
 
 
 class _NoRedirects(urllib.request.HTTPRedirectHandler):
-    """Treats a redirect as a failure. urllib would follow it with a GET without the report, often to a login page."""
+    """A handler that treats a redirect as a failure.
+
+    urllib would follow the redirect with a GET request that lacks the report, often to a login page.
+    """
 
     def redirect_request(self, *_: object, **__: object) -> None:
         return None
 
 
 def _post(address: str, report: Mapping[str, Any]) -> str:
-    asked = urllib.request.Request(  # noqa: S310 - the scheme is known
+    request = urllib.request.Request(  # noqa: S310 - the scheme is known
         address, json.dumps(report).encode(), {"Content-Type": "application/json"}
     )
     try:
-        with urllib.request.build_opener(_NoRedirects).open(asked, timeout=NOTIFY_S):
+        with urllib.request.build_opener(_NoRedirects).open(request, timeout=NOTIFY_S):
             return ""
     except urllib.error.HTTPError as error:
         with error:
@@ -43,20 +49,20 @@ def _post(address: str, report: Mapping[str, Any]) -> str:
                 return f"it redirects (HTTP {error.code}): use the final address"
             return printable(str(error.reason)) or f"HTTP {error.code}"
     except OSError as error:
-        return str(getattr(error, "reason", "") or error.strerror or "no answer")
+        return str(getattr(error, "reason", "") or error.strerror or "no response")
     except (ValueError, http.client.HTTPException):
-        return "it is not a web address, or its answer is not HTTP"
+        return "the address is not a valid URL, or the response is not HTTP"
 
 
-def _tell(address: str, report: Mapping[str, Any]) -> str:
+def _send_with_apprise(address: str, report: Mapping[str, Any]) -> str:
     from apprise import Apprise, AppriseAsset, NotifyFormat, NotifyType
 
-    places = Apprise(asset=AppriseAsset(http_redirects=False))
-    if not places.add(address):
-        return "apprise does not know such an address"
+    notifier = Apprise(asset=AppriseAsset(http_redirects=False))
+    if not notifier.add(address):
+        return "apprise does not support this address"
     kind = NotifyType.SUCCESS if report["is_complete"] else NotifyType.FAILURE
-    # The sentence quotes hosts. Without a format, apprise passes it unescaped into HTML and Markdown messages.
-    is_told = places.notify(
+    # The sentence quotes output from hosts. Without body_format, apprise would not escape it in HTML and Markdown.
+    is_delivered = notifier.notify(
         body=report["sentence"], title=report["title"], notify_type=kind, body_format=NotifyFormat.TEXT
     )
-    return "" if is_told else "it was not accepted"
+    return "" if is_delivered else "it was not accepted"

@@ -1,6 +1,7 @@
-"""age: encrypts a file for recipients, and decrypts it, by the library pyrage: an optional part of the installation.
+"""Encrypt and decrypt files with age, through the optional library pyrage.
 
-Keys are read from files only, so that none is in a list of processes. No message repeats what a key's file contains.
+Secret keys are read only from files, so they never appear in a process list. No error message quotes the content of a
+key file.
 """
 
 from __future__ import annotations
@@ -16,131 +17,146 @@ from orchestrator.core.text import join_names
 from orchestrator.errors import UsageError, suggest_external
 
 MARKS = (b"age-encryption.org/", b"-----BEGIN AGE ENCRYPTED FILE-----")
-"""The first bytes of an encrypted file, binary or as text."""
-_SECRET = "AGE-SECRET-KEY-"  # noqa: S105 - how every secret key begins
-_PUBLIC = ("age1", "ssh-")
-_KEY = re.compile(r"(age1[0-9a-z]+|ssh-[0-9a-z]+ [A-Za-z0-9+/]+={0,2})(?=\s|$)")
-"""A public key, without the comment that follows one of SSH."""
-_PEM = re.compile(r"-----BEGIN [A-Z ]+-----")
-_KEY_FILE_BYTES_MAX = 1 << 20
+"""The first bytes of an encrypted file, in the binary and in the ASCII-armored format."""
+_SECRET_KEY_PREFIX = "AGE-SECRET-KEY-"  # noqa: S105 - a prefix, not a secret
+_PUBLIC_KEY_PREFIXES = ("age1", "ssh-")
+_PUBLIC_KEY = re.compile(r"(age1[0-9a-z]+|ssh-[0-9a-z]+ [A-Za-z0-9+/]+={0,2})(?=\s|$)")
+"""Matches a public key, without the comment that may follow an SSH key."""
+_PEM_START = re.compile(r"-----BEGIN [A-Z ]+-----")
+_MAX_KEY_FILE_BYTES = 1 << 20
 T = TypeVar("T")
 
 
-def read_recipients(given: Iterable[str]) -> tuple[Any, ...]:
-    """The recipients that the operator names: a public key of age or SSH, or a file with one in each line. Raises
-    UsageError."""
-    return tuple(_recipient(key, where) for key, where in _public_keys(given))
+def read_recipients(arguments: Iterable[str]) -> tuple[Any, ...]:
+    """Return a pyrage recipient for each public key that the operator has specified.
+
+    Each argument is an age or SSH public key, or the path of a file with one key per line. Raises UsageError.
+    """
+    return tuple(_parse_recipient(key, origin) for key, origin in _public_keys(arguments))
 
 
-def read_public_keys(given: Iterable[str]) -> tuple[str, ...]:
-    """The same as text, without comments, for a host's `age`. Raises UsageError."""
-    return tuple(key for key, _ in _public_keys(given))
+def read_public_keys(arguments: Iterable[str]) -> tuple[str, ...]:
+    """Return the operator's public keys as text without comments, for the `age` binary on a host.
+
+    The arguments are the same as for `read_recipients`. Raises UsageError.
+    """
+    return tuple(key for key, _ in _public_keys(arguments))
 
 
-def _public_keys(given: Iterable[str]) -> Iterator[tuple[str, str]]:
-    """Yield each key, and where it was found."""
-    for word in given:
-        is_key = word.startswith((*_PUBLIC, _SECRET))
-        lines = {0: word} if is_key else _lines(Path(word).expanduser())
+def _public_keys(arguments: Iterable[str]) -> Iterator[tuple[str, str]]:
+    """Yield each public key together with its origin (the option, or a file and line) for error messages."""
+    for argument in arguments:
+        is_key = argument.startswith((*_PUBLIC_KEY_PREFIXES, _SECRET_KEY_PREFIX))
+        lines = {0: argument} if is_key else _read_key_lines(Path(argument).expanduser())
         if not lines:
-            raise UsageError(f"{word} has no recipient (expected age1... or ssh-... in each line)")
-        # No line is skipped: a recipient that is left out could not read the backup.
+            raise UsageError(f"{argument} has no recipient (expected age1... or ssh-... in each line)")
+        # An invalid line is an error, because a recipient that was silently skipped could not decrypt the backup.
         for number, line in lines.items():
-            where = "--encrypt-to" if is_key else f"{word}, line {number},"
-            if line.startswith(_SECRET):
-                raise UsageError(f"{where} has a secret key: use its public key, which `age-keygen -y` prints")
-            if not (key := _KEY.match(" ".join(line.split()))):
-                raise _invalid(where)
-            yield key[0], where
+            origin = "--encrypt-to" if is_key else f"{argument}, line {number},"
+            if line.startswith(_SECRET_KEY_PREFIX):
+                raise UsageError(f"{origin} has a secret key: use its public key, which `age-keygen -y` prints")
+            if not (key := _PUBLIC_KEY.match(" ".join(line.split()))):
+                raise _invalid_recipient_error(origin)
+            yield key[0], origin
 
 
-def _recipient(key: str, where: str) -> Any:
-    pyrage = _library()
+def _parse_recipient(key: str, origin: str) -> Any:
+    pyrage = _import_pyrage()
     kind = pyrage.ssh if key.startswith("ssh-") else pyrage.x25519
     try:
         return kind.Recipient.from_str(key)
     except pyrage.RecipientError as error:
-        raise _invalid(where) from error
+        raise _invalid_recipient_error(origin) from error
 
 
-def _invalid(where: str) -> UsageError:
-    return UsageError(f"{where} has an invalid recipient (expected age1... or ssh-...)")
+def _invalid_recipient_error(origin: str) -> UsageError:
+    return UsageError(f"{origin} has an invalid recipient (expected age1... or ssh-...)")
 
 
-def encrypt(source: Path, part: Path, recipients: Sequence[Any]) -> None:
-    """Write the encrypted file to ``part``. Raises OSError."""
-    with source.open("rb") as found, part.open("wb") as made:
-        _convert(_library().encrypt_io, found, made, recipients)
+def encrypt(source: Path, target: Path, recipients: Sequence[Any]) -> None:
+    """Encrypt the file ``source`` into the file ``target``. Raises OSError."""
+    with source.open("rb") as reader, target.open("wb") as writer:
+        _run_pyrage(_import_pyrage().encrypt_io, reader, writer, recipients)
 
 
-def encrypt_bytes(content: bytes, part: Path, recipients: Sequence[Any]) -> None:
-    """Write these bytes encrypted to ``part``: their clear text is in no file. Raises OSError."""
-    with part.open("wb") as made:
-        _convert(_library().encrypt_io, io.BytesIO(content), made, recipients)
+def encrypt_bytes(content: bytes, target: Path, recipients: Sequence[Any]) -> None:
+    """Encrypt bytes into the file ``target``, without writing the plaintext to disk. Raises OSError."""
+    with target.open("wb") as writer:
+        _run_pyrage(_import_pyrage().encrypt_io, io.BytesIO(content), writer, recipients)
 
 
-def decrypt(source: Path, part: Path, identity: Path, name: str) -> None:
-    """Write the decrypted file to ``part``. ``identity`` is a file with secret keys, ``name`` the source's, for
-    messages. Raises UsageError, and OSError if the file is damaged."""
-    with source.open("rb") as found, part.open("wb") as made:
-        _decrypt(found, made, identity, name)
+def decrypt(source: Path, target: Path, identity: Path, name: str) -> None:
+    """Decrypt the file ``source`` into the file ``target``.
+
+    ``identity`` is a file with secret keys, and ``name`` identifies the source in error messages. Raises UsageError if
+    no key fits, and OSError if the source is damaged.
+    """
+    with source.open("rb") as reader, target.open("wb") as writer:
+        _decrypt(reader, writer, identity, name)
 
 
 def decrypt_bytes(content: bytes, identity: Path, name: str) -> bytes:
-    """The clear text, which gets into no file. Raises UsageError, and OSError if the content is damaged."""
-    made = io.BytesIO()
-    _decrypt(io.BytesIO(content), made, identity, name)
-    return made.getvalue()
+    """Return the plaintext without writing it to disk.
+
+    Raises UsageError if no key in the file ``identity`` fits, and OSError if the content is damaged.
+    """
+    writer = io.BytesIO()
+    _decrypt(io.BytesIO(content), writer, identity, name)
+    return writer.getvalue()
 
 
-def _decrypt(found: IO[bytes], made: IO[bytes], identity: Path, name: str) -> None:
-    pyrage = _library()
-    identities, skipped = _identities(pyrage, identity)
+def _decrypt(reader: IO[bytes], writer: IO[bytes], identity: Path, name: str) -> None:
+    pyrage = _import_pyrage()
+    identities, skipped = _load_identities(pyrage, identity)
     try:
-        _convert(pyrage.decrypt_io, found, made, identities)
+        _run_pyrage(pyrage.decrypt_io, reader, writer, identities)
     except pyrage.DecryptError as error:
         raise UsageError(f"{name} cannot be decrypted with {identity}: {str(error).lower()}{skipped}") from error
 
 
-def _convert(work: Callable[..., None], found: IO[bytes], made: IO[bytes], keys: Sequence[Any]) -> None:
-    files = _Watched(found), _Watched(made)
+def _run_pyrage(operation: Callable[..., None], reader: IO[bytes], writer: IO[bytes], keys: Sequence[Any]) -> None:
+    """Run a pyrage operation on two files, and raise the original OSError if reading or writing failed."""
+    files = _ErrorRecordingFile(reader), _ErrorRecordingFile(writer)
     try:
-        work(*files, keys)
+        operation(*files, keys)
     finally:
         for error in (file.error for file in files if file.error):
             raise error
 
 
-class _Watched:
-    """A file for the library, which tells errors of the system as text only, and that of the last write never."""
+class _ErrorRecordingFile:
+    """A file wrapper that remembers an OSError.
+
+    pyrage reports operating system errors only as text, and does not report an error of the last write at all.
+    """
 
     def __init__(self, file: IO[bytes]) -> None:
         self._file = file
         self.error: OSError | None = None
 
     def read(self, size: int = -1) -> bytes:
-        return self._watch(self._file.read, size)
+        return self._call(self._file.read, size)
 
     def write(self, data: bytes) -> int:
-        return self._watch(self._file.write, data)
+        return self._call(self._file.write, data)
 
     def flush(self) -> None:
-        self._watch(self._file.flush)
+        self._call(self._file.flush)
 
-    def _watch(self, work: Callable[..., T], *arguments: object) -> T:
+    def _call(self, operation: Callable[..., T], *arguments: object) -> T:
         try:
-            return work(*arguments)
+            return operation(*arguments)
         except OSError as error:
             self.error = error
             raise
 
 
-def _identities(pyrage: Any, path: Path) -> tuple[list[Any], str]:
-    """Return the usable secret keys of a file, and a remark for messages about the lines that were skipped."""
+def _load_identities(pyrage: Any, path: Path) -> tuple[list[Any], str]:
+    """Return the usable secret keys in a file, and a suffix for error messages that lists the skipped lines."""
     identities, unusable = [], []
-    for number, entry in _entries(_lines(path)):
+    for number, entry in _key_entries(_read_key_lines(path)):
         try:
-            if _PEM.match(entry):
+            if _PEM_START.match(entry):
                 identities.append(pyrage.ssh.Identity.from_buffer(entry.encode()))
             else:
                 identities.append(pyrage.x25519.Identity.from_str(entry))
@@ -149,42 +165,40 @@ def _identities(pyrage: Any, path: Path) -> tuple[list[Any], str]:
     remark = "plugin and post-quantum keys, and keys with a passphrase, are not supported"
     skipped = f"; skipped {join_names(unusable)}: {remark}" if unusable else ""
     if not identities:
-        raise UsageError(f"{path} has no secret key of age or SSH{skipped}")
+        raise UsageError(f"{path} has no age or SSH secret key{skipped}")
     return identities, skipped
 
 
-def _entries(lines: dict[int, str]) -> Iterator[tuple[int, str]]:
+def _key_entries(lines: dict[int, str]) -> Iterator[tuple[int, str]]:
     """Yield each line, or each PEM block as a whole, with the number of its first line."""
     remaining = iter(lines.items())
     for number, line in remaining:
         block = [line]
-        if _PEM.match(line):
-            for _, following in remaining:
-                block.append(following)
-                if following.startswith("-----END"):
+        if _PEM_START.match(line):
+            for _, next_line in remaining:
+                block.append(next_line)
+                if next_line.startswith("-----END"):
                     break
             block.append("")
         yield number, "\n".join(block)
 
 
-def _lines(path: Path) -> dict[int, str]:
-    """Return the lines of a file of keys by number, without comments. Raises UsageError."""
+def _read_key_lines(path: Path) -> dict[int, str]:
+    """Return the lines of a key file by line number, omitting blank lines and comments. Raises UsageError."""
     try:
         with path.open("rb") as file:
-            content = file.read(_KEY_FILE_BYTES_MAX + 1)
+            content = file.read(_MAX_KEY_FILE_BYTES + 1)
     except OSError as error:
         raise UsageError(
             f"cannot read the keys in {path}: {error.strerror}", suggest_external("ls", "-l", str(path))
         ) from error
-    if len(content) > _KEY_FILE_BYTES_MAX:
-        raise UsageError(
-            f"{path} is not a file of keys: it is larger than 1 MiB", suggest_external("ls", "-l", str(path))
-        )
+    if len(content) > _MAX_KEY_FILE_BYTES:
+        raise UsageError(f"{path} is not a key file: it is larger than 1 MiB", suggest_external("ls", "-l", str(path)))
     lines = enumerate((line.strip() for line in decode_text(content).splitlines()), 1)
     return {number: line for number, line in lines if line and not line.startswith("#")}
 
 
-def _library() -> Any:
+def _import_pyrage() -> Any:
     try:
         import pyrage
     except ModuleNotFoundError as error:

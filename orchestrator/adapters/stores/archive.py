@@ -1,4 +1,7 @@
-"""Archives of hosts' files, as `tar` writes and reads them, in memory: no clear text gets on a disk of the laptop."""
+"""Read and write tar archives of hosts' files.
+
+Everything happens in memory, so no plaintext reaches the laptop's disk.
+"""
 
 from __future__ import annotations
 
@@ -11,8 +14,8 @@ from dataclasses import replace
 from orchestrator.core.backups.host_files import ABOUT, About, HostFile, Kind, faults
 from orchestrator.formats import load_stored, validate_stored
 
-_LABEL = "RHT.security.selinux"
-"""The name of SELinux's label in an archive (GNU tar, src/xheader.c)."""
+_SELINUX_HEADER = "RHT.security.selinux"
+"""The PAX header that holds a file's SELinux label (GNU tar, src/xheader.c)."""
 _KINDS = {
     tarfile.REGTYPE: Kind.FILE,
     tarfile.AREGTYPE: Kind.FILE,
@@ -20,33 +23,35 @@ _KINDS = {
     tarfile.SYMTYPE: Kind.LINK,
 }
 _TYPES = {Kind.FILE: tarfile.REGTYPE, Kind.FOLDER: tarfile.DIRTYPE, Kind.LINK: tarfile.SYMTYPE}
-_BROKEN = (tarfile.TarError, OSError, EOFError, ValueError, OverflowError)
+_READ_ERRORS = (tarfile.TarError, OSError, EOFError, ValueError, OverflowError)
 
 
 def read_files(content: bytes) -> tuple[HostFile, ...]:
-    """The files in a host's archive, by path. Raises ValueError for a damaged one, and for what is no file, folder or
-    link: a device, for example."""
+    """Return the files in one host's archive, sorted by path.
+
+    Raises ValueError if the archive is damaged or has an entry that is not a file, directory or link, such as a device.
+    """
     try:
         with tarfile.open(fileobj=io.BytesIO(content), mode="r:") as archive:
-            return tuple(sorted(_files(archive, len(content)), key=lambda file: file.path))
-    except _BROKEN as error:
+            return tuple(sorted(_extract_files(archive, len(content)), key=lambda file: file.path))
+    except _READ_ERRORS as error:
         raise ValueError(f"damaged archive: {error}") from error
 
 
-def _files(archive: tarfile.TarFile, most_bytes: int) -> Iterator[HostFile]:
-    left_bytes = 2 * most_bytes
+def _extract_files(archive: tarfile.TarFile, archive_bytes: int) -> Iterator[HostFile]:
+    remaining_bytes = 2 * archive_bytes
     for entry in archive:
         path = f"/{entry.name.lstrip('/')}"
-        if archive.pax_headers:  # each entry would get a copy
+        if archive.pax_headers:  # tarfile would copy a global header into every entry
             raise ValueError("it has a global header")
-        if entry.islnk():  # a second name of a file: it gets a copy
+        if entry.islnk():  # a hard link becomes a copy of its target
             entry = archive.getmember(entry.linkname)
         kind = _KINDS.get(entry.type)
-        if kind is None or entry.size > most_bytes:  # a file with holes can be larger than its archive
-            raise ValueError(f"{path!r} is neither a file nor a folder nor a link")
-        left_bytes -= entry.size
-        if left_bytes < 0:
-            raise ValueError("its links and holes stand for more than twice its size")
+        if kind is None or entry.size > archive_bytes:  # a sparse file can be larger than its archive
+            raise ValueError(f"{path!r} is not a regular file, a directory or a link")
+        remaining_bytes -= entry.size
+        if remaining_bytes < 0:
+            raise ValueError("its hard links and sparse files expand to more than twice its size")
         content = archive.extractfile(entry) if kind is Kind.FILE else None
         yield HostFile(
             path=path,
@@ -56,57 +61,63 @@ def _files(archive: tarfile.TarFile, most_bytes: int) -> Iterator[HostFile]:
             gid=entry.gid,
             user=entry.uname,
             group=entry.gname,
-            label=entry.pax_headers.get(_LABEL, ""),
+            label=entry.pax_headers.get(_SELINUX_HEADER, ""),
             modified_s=int(entry.mtime),
             target=entry.linkname if kind is Kind.LINK else "",
             content=content.read() if content else b"",
         )
 
 
-def _add(archive: tarfile.TarFile, files: Iterable[HostFile], folder: str = "") -> None:
+def _add_files(archive: tarfile.TarFile, files: Iterable[HostFile], directory: str = "") -> None:
     for file in files:
-        entry = tarfile.TarInfo(posixpath.join(folder, file.path.lstrip("/")))
+        entry = tarfile.TarInfo(posixpath.join(directory, file.path.lstrip("/")))
         entry.type, entry.mode, entry.mtime = _TYPES[file.kind], file.mode, file.modified_s
         entry.uid, entry.gid, entry.uname, entry.gname = file.uid, file.gid, file.user, file.group
         entry.linkname, entry.size = file.target, len(file.content)
-        entry.pax_headers = {_LABEL: file.label} if file.label else {}
+        entry.pax_headers = {_SELINUX_HEADER: file.label} if file.label else {}
         archive.addfile(entry, io.BytesIO(file.content))
 
 
 def write_files(files: Iterable[HostFile]) -> bytes:
-    """An archive of one host's files: the same bytes for the same files."""
-    made = io.BytesIO()
-    with tarfile.open(fileobj=made, mode="w", format=tarfile.PAX_FORMAT) as archive:
-        _add(archive, files)
-    return made.getvalue()
+    """Return an archive of one host's files. The same files always produce the same bytes."""
+    buffer = io.BytesIO()
+    with tarfile.open(fileobj=buffer, mode="w", format=tarfile.PAX_FORMAT) as archive:
+        _add_files(archive, files)
+    return buffer.getvalue()
 
 
 def read_archive(content: bytes) -> tuple[About, dict[str, tuple[HostFile, ...]]]:
-    """What an archive says of itself, and the files of each host. Raises ValueError if it is not one of ours, or if a
-    path in it leads out."""
-    first, hosts = dict[str, HostFile](), dict[str, list[HostFile]]()
+    """Return the metadata and each host's files from an archive that `write_archive` created.
+
+    Raises ValueError if this program did not write the archive, or if a path in it escapes the archived directories.
+    """
+    top_level, files_by_host = dict[str, HostFile](), dict[str, list[HostFile]]()
     for file in read_files(content):
         host, _, path = file.path.removeprefix("/").partition("/")
         if path:
-            hosts.setdefault(host, []).append(replace(file, path=f"/{path}"))
+            files_by_host.setdefault(host, []).append(replace(file, path=f"/{path}"))
         else:
-            first[host] = file
-    if ABOUT not in first:
+            top_level[host] = file
+    if ABOUT not in top_level:
         raise ValueError(f"it has no {ABOUT}")
-    about = validate_stored(About, load_stored(first[ABOUT].content, newest=1))
-    for host, files in hosts.items():
+    about = validate_stored(About, load_stored(top_level[ABOUT].content, newest=1))
+    for host, files in files_by_host.items():
         for fault in faults(files, about.folders.get(host, ())):
             raise ValueError(f"{host}: {fault}")
-    return about, {host: tuple(files) for host, files in hosts.items()}
+    return about, {host: tuple(files) for host, files in files_by_host.items()}
 
 
-def write_archive(about: About, hosts: Mapping[str, Sequence[HostFile]], to_read: Iterable[HostFile] = ()) -> bytes:
-    """One archive of all hosts, with a folder for each. Its first file says what it is. ``to_read`` are files for
-    people, beside that one: nothing puts them back."""
-    made = io.BytesIO()
-    with tarfile.open(fileobj=made, mode="w", format=tarfile.PAX_FORMAT) as archive:
+def write_archive(
+    about: About, files_by_host: Mapping[str, Sequence[HostFile]], extra_files: Iterable[HostFile] = ()
+) -> bytes:
+    """Return a single archive that starts with a metadata file and has one directory per host.
+
+    ``extra_files`` are stored next to the metadata file, for people to read. They are never put back on a host.
+    """
+    buffer = io.BytesIO()
+    with tarfile.open(fileobj=buffer, mode="w", format=tarfile.PAX_FORMAT) as archive:
         text = f"{about.model_dump_json(indent=2)}\n".encode()
-        _add(archive, [HostFile(f"/{ABOUT}", Kind.FILE, 0o600, content=text), *to_read])
-        for host, files in hosts.items():
-            _add(archive, files, host)
-    return made.getvalue()
+        _add_files(archive, [HostFile(f"/{ABOUT}", Kind.FILE, 0o600, content=text), *extra_files])
+        for host, files in files_by_host.items():
+            _add_files(archive, files, host)
+    return buffer.getvalue()

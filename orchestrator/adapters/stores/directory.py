@@ -1,4 +1,7 @@
-"""The folder on the laptop that holds backups, each with its facts beside it, readable by its owner only."""
+"""Store backups in a directory on the laptop.
+
+Each backup has a metadata file next to it. Only the owner can read the files.
+"""
 
 from __future__ import annotations
 
@@ -23,11 +26,14 @@ from orchestrator.core.backups.catalog import (
 from orchestrator.errors import UsageError, suggest_external
 from orchestrator.ports import Progress
 
-_PIECE_BYTES = 1 << 20
+_CHUNK_BYTES = 1 << 20
 
 
 class BackupFolder:
-    """Implements ``ports.BackupStore``. A backup arrives in the folder itself and only needs renaming."""
+    """A directory of backups on the laptop; implements ``ports.BackupStore``.
+
+    A backup is normally downloaded straight into this directory, so storing it only takes a rename.
+    """
 
     progress_label = ""
 
@@ -36,92 +42,102 @@ class BackupFolder:
         self.spool = Spool(path)
 
     async def store(self, name: str, part: Path, facts: BackupMetadata, progress: Progress) -> str:
-        return str(self._keep(name, part, facts))
+        """Write the metadata file, give the part file its final name, and return the backup's path."""
+        return str(self._store(name, part, facts))
 
-    def _keep(self, name: str, part: Path, facts: BackupMetadata) -> Path:
-        path = self.path / f"{name}{facts.ending}"
+    def _store(self, name: str, part: Path, metadata: BackupMetadata) -> Path:
+        path = self.path / f"{name}{metadata.ending}"
         try:
-            arrived = self._here(part)
+            local_part = self._ensure_in_directory(part)
             with private_file(Path(beside(str(path)))) as file:
-                file.write(facts_text(facts).encode())
+                file.write(facts_text(metadata).encode())
                 file.flush()
                 os.fsync(file.fileno())
-            self._rename(arrived, path)
+            self._rename(local_part, path)
         except OSError as error:
             raise refused(path, error) from error
         return path
 
     async def store_companion(self, file: str, part: Path, facts: FileFacts, progress: Progress) -> str:
+        """Store an additional file of a backup under the name ``file``, and return its path."""
         path = self.path / file
         try:
-            self._rename(self._here(part), path)
+            self._rename(self._ensure_in_directory(part), path)
         except OSError as error:
             raise refused(path, error) from error
         return str(path)
 
-    def _rename(self, arrived: Path, path: Path) -> None:
-        """Rename, so that it lasts through a power cut."""
-        arrived.rename(path)
-        folder = os.open(self.path, os.O_RDONLY)
+    def _rename(self, local_part: Path, path: Path) -> None:
+        """Rename a file and fsync the directory, so that the new name survives a power failure."""
+        local_part.rename(path)
+        directory = os.open(self.path, os.O_RDONLY)
         try:
-            os.fsync(folder)
+            os.fsync(directory)
         finally:
-            os.close(folder)
+            os.close(directory)
 
-    def _here(self, part: Path) -> Path:
-        """The part file in this folder; one from a private folder may be on another disk, and is copied."""
+    def _ensure_in_directory(self, part: Path) -> Path:
+        """Return the part file's path in this directory, copying it there first if necessary.
+
+        A part file in a temporary directory may be on another filesystem, so it cannot simply be renamed.
+        """
         if part.parent == self.path:
             return part
-        here = self.spool.part(part.name)
+        copy_path = self.spool.part(part.name)
         try:
-            with part.open("rb") as source, private_file(here) as copy:
-                shutil.copyfileobj(source, copy, _PIECE_BYTES)
+            with part.open("rb") as source, private_file(copy_path) as copy:
+                shutil.copyfileobj(source, copy, _CHUNK_BYTES)
                 copy.flush()
                 os.fsync(copy.fileno())
         except BaseException:
-            here.unlink(missing_ok=True)
+            copy_path.unlink(missing_ok=True)
             raise
-        return here
+        return copy_path
 
     async def list_backups(self, cluster: str = "") -> tuple[StoredBackup, ...]:
+        """Return the backups of the given cluster, or of all clusters."""
         return backups_in(self.path, cluster)
 
     async def remove(self, file: str) -> None:
+        """Delete a backup file and the files that belong to it."""
         for name in files_of(file):
             (self.path / name).unlink(missing_ok=True)
 
 
-def backups_in(folder: Path, cluster: str = "") -> tuple[StoredBackup, ...]:
-    """The backups in a folder of this laptop; with a cluster's name, its own. Raises UsageError."""
+def backups_in(directory: Path, cluster: str = "") -> tuple[StoredBackup, ...]:
+    """Return the backups in a directory on the laptop, optionally only those of one cluster. Raises UsageError."""
     try:
-        found = sorted(path for path in folder.iterdir() if belongs(path.name, cluster))
+        paths = sorted(path for path in directory.iterdir() if belongs(path.name, cluster))
         return tuple(
-            kept(path.name, path.stat().st_size, _read_facts(Path(beside(str(path))), MOST_FACTS_BYTES))
-            for path in found
+            kept(path.name, path.stat().st_size, _read_metadata_file(Path(beside(str(path))), MOST_FACTS_BYTES))
+            for path in paths
         )
     except OSError as error:
-        following = suggest_external("ls", "-l", str(error.filename))
-        raise UsageError(f"cannot read {error.filename}: {error.strerror}", following) from error
+        next_step = suggest_external("ls", "-l", str(error.filename))
+        raise UsageError(f"cannot read {error.filename}: {error.strerror}", next_step) from error
 
 
 class LocalSnapshot:
-    """Implements ``ports.StoredSnapshot`` for a file on this laptop."""
+    """A snapshot file on the laptop; implements ``ports.StoredSnapshot``."""
 
     def __init__(self, path: Path) -> None:
         self._path = path
 
     async def size_bytes(self) -> int:
+        """Return the size of the file."""
         with self._translated_errors():
             return self._path.stat().st_size
 
     async def chunks(self) -> AsyncIterator[bytes]:
+        """Yield the whole file in chunks."""
         with self._translated_errors(), self._path.open("rb") as file:
-            while piece := file.read(_PIECE_BYTES):
-                yield piece
+            while chunk := file.read(_CHUNK_BYTES):
+                yield chunk
 
     async def read_metadata(self) -> bytes:
+        """Return the content of the snapshot's metadata file, or empty bytes if it cannot be read."""
         name = beside(str(self._path))
-        return _read_facts(Path(name), MOST_FACTS_BYTES) if name else b""
+        return _read_metadata_file(Path(name), MOST_FACTS_BYTES) if name else b""
 
     @contextlib.contextmanager
     def _translated_errors(self) -> Iterator[None]:
@@ -131,9 +147,9 @@ class LocalSnapshot:
             raise UsageError(f"cannot read {self._path}: {error.strerror}") from error
 
 
-def _read_facts(path: Path, most: int = -1) -> bytes:
+def _read_metadata_file(path: Path, max_bytes: int = -1) -> bytes:
     try:
         with path.open("rb") as file:
-            return file.read(most)
+            return file.read(max_bytes)
     except OSError:
         return b""

@@ -1,4 +1,4 @@
-"""What kind of file a snapshot is: its first bytes say so, not its name."""
+"""Detect the type of a snapshot file from its first bytes rather than from its name."""
 
 from __future__ import annotations
 
@@ -14,24 +14,26 @@ ZSTANDARD_SKIPPABLE = tuple(bytes((first, 0x2A, 0x4D, 0x18)) for first in range(
 """A zstd file may begin with a skippable frame, as those of pzstd do (RFC 8878, 3.1.2)."""
 ZIP, TAR, TAR_AT = b"PK\x03\x04", b"ustar", 257
 HEAD_BYTES = 64 << 10
-"""Enough for both meta pages of a database, which are 4 KiB each on most machines."""
-_FOREIGN = {
+"""How many bytes to inspect: enough for both meta pages of a bbolt database, which are 4 KiB each on most machines."""
+_UNSUPPORTED_FORMATS = {
     b"-----BEGIN PGP": "is encrypted: decrypt it first, with `gpg --decrypt`",
     b"Salted__": "is encrypted: decrypt it first, with `openssl enc -d`",
-    b"SQLite format 3": "is an SQLite database, not etcd's: k3s uses one if it runs without etcd",
+    b"SQLite format 3": "is an SQLite database, not an etcd snapshot: k3s uses SQLite if it runs without etcd",
 }
 
 
-_GPG = (b"\x84", b"\x85", b"\x8c", b"\xc1", b"\xc3")
-"""How an encrypted message of OpenPGP begins, if it is not text: with a packet of a session key (RFC 4880, 4.3)."""
+_OPENPGP_PACKET_TAGS = (b"\x84", b"\x85", b"\x8c", b"\xc1", b"\xc3")
+"""The possible first bytes of a binary OpenPGP message, which starts with a session key packet (RFC 4880, 4.3)."""
 
 
 def refuse_missing(path: Path) -> None:
-    """Raises UsageError if there is no such file, if it is a folder, or a device such as a terminal, which may never
-    end."""
+    """Raise UsageError if the path does not exist, or is a directory or a character device.
+
+    Reading from a device such as a terminal might never finish.
+    """
     if path.is_dir():
         raise UsageError(
-            f"{path} is a folder: name a file in it", suggest_external("orchestrator", "backup", "list", str(path))
+            f"{path} is a directory: name a file in it", suggest_external("orchestrator", "backup", "list", str(path))
         )
     if str(path) != STDIN and not path.exists():
         raise UsageError(f"cannot read the snapshot {path}: no such file", suggest_external("ls", "-l", str(path)))
@@ -40,30 +42,37 @@ def refuse_missing(path: Path) -> None:
 
 
 def is_encrypted(path: Path) -> bool:
-    """Whether the file is encrypted by age."""
+    """Return whether the file is encrypted with age."""
     with path.open("rb") as file:
         return file.read(HEAD_BYTES).startswith(age.MARKS)
 
 
 def is_plain(path: str) -> bool:
-    """Return whether the file can be read where it is. Raises UsageError for what is no snapshot at all."""
+    """Return whether the file can be read in place: it is not a pipe, and needs no unpacking or decryption.
+
+    Raises UsageError for a format that is recognised but not supported, such as OpenPGP or SQLite.
+    """
     file = Path(path)
     if path == STDIN or (file.exists() and not file.is_file()):
         return False
     try:
-        with file.open("rb") as opened:
-            head = opened.read(HEAD_BYTES)
+        with file.open("rb") as stream:
+            head = stream.read(HEAD_BYTES)
     except OSError:
-        return True  # whoever reads it says why it cannot be read
-    for mark, what in _FOREIGN.items():
-        if head.startswith(mark):
-            raise UsageError(f"{path} {what}")
-    if head.startswith(_GPG) and not any(read_metas(memoryview(head))) and path.endswith((".gpg", ".pgp")):
-        raise UsageError(f"{path} {_FOREIGN[b'-----BEGIN PGP']}")
+        return True  # the caller reports the error when it opens the file
+    for magic, problem in _UNSUPPORTED_FORMATS.items():
+        if head.startswith(magic):
+            raise UsageError(f"{path} {problem}")
+    if (
+        head.startswith(_OPENPGP_PACKET_TAGS)
+        and not any(read_metas(memoryview(head)))
+        and path.endswith((".gpg", ".pgp"))
+    ):
+        raise UsageError(f"{path} {_UNSUPPORTED_FORMATS[b'-----BEGIN PGP']}")
     return not is_packed(head)
 
 
 def is_packed(head: bytes) -> bool:
-    """Whether a file that begins like this is compressed, encrypted or an archive."""
-    marks = (GZIP, ZSTANDARD, *ZSTANDARD_SKIPPABLE, BZIP2, XZ, ZIP, *age.MARKS)
-    return head.startswith(marks) or head[TAR_AT:].startswith(TAR)
+    """Return whether a file that starts with these bytes is compressed, encrypted or an archive."""
+    magics = (GZIP, ZSTANDARD, *ZSTANDARD_SKIPPABLE, BZIP2, XZ, ZIP, *age.MARKS)
+    return head.startswith(magics) or head[TAR_AT:].startswith(TAR)

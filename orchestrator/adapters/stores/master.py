@@ -1,4 +1,4 @@
-"""A snapshot on a master, read over SSH."""
+"""Read snapshots and list backups on a master, over SSH."""
 
 from __future__ import annotations
 
@@ -15,30 +15,31 @@ from orchestrator.ports import HostReadError, Remote
 
 
 async def backups_on(
-    remote: Remote, folder: str, scripts: Mapping[str, str], cluster: str = ""
+    remote: Remote, directory: str, scripts: Mapping[str, str], cluster: str = ""
 ) -> tuple[StoredBackup, ...]:
-    """The backups in a folder of a master; with a cluster's name, its own. Raises UsageError."""
-    values: dict[str, str | tuple[str, ...]] = {"folder": folder, "bytes": str(MOST_FACTS_BYTES)}
+    """Return the backups in a directory on a master, optionally only those of one cluster. Raises UsageError."""
+    values: dict[str, str | tuple[str, ...]] = {"folder": directory, "bytes": str(MOST_FACTS_BYTES)}
     script = Script(file="observe/backups.sh", values=values, timeout_s=LOOK_S)
     output = await remote.query(script.command(scripts[script.file]))
     if output.exit_code != 0:
-        why = output.detail or output.stderr.decode("utf-8", "replace").strip()
-        raise UsageError(f"{remote.name}: cannot list {folder}: {why}")
+        reason = output.detail or output.stderr.decode("utf-8", "replace").strip()
+        raise UsageError(f"{remote.name}: cannot list {directory}: {reason}")
     lines = [line.split(b"\t", 2) for line in output.stdout.splitlines() if line.count(b"\t") == 2]
-    found = (
-        kept(name.decode("utf-8", "replace"), to_int(size.decode("ascii", "replace")), facts)
-        for size, name, facts in lines
+    backups = (
+        kept(name.decode("utf-8", "replace"), to_int(size.decode("ascii", "replace")), metadata)
+        for size, name, metadata in lines
     )
-    return tuple(it for it in found if belongs(it.file, cluster))
+    return tuple(backup for backup in backups if belongs(backup.file, cluster))
 
 
 class MasterSnapshot:
-    """Implements ``ports.StoredSnapshot``: the file is read as root."""
+    """A snapshot file on a master, read as root; implements ``ports.StoredSnapshot``."""
 
     def __init__(self, remote: Remote, path: str, scripts: Mapping[str, str]) -> None:
         self._remote, self._path, self._scripts = remote, path, scripts
 
     async def size_bytes(self) -> int:
+        """Return the size of the file. Raises UsageError if it cannot be read."""
         try:
             size_bytes, _ = await self.measure(hashed=False)
         except HostReadError as error:
@@ -46,6 +47,7 @@ class MasterSnapshot:
         return size_bytes
 
     async def chunks(self) -> AsyncIterator[bytes]:
+        """Yield the whole file in chunks."""
         size_bytes = await self.size_bytes()
         try:
             async for chunk in self._remote.read(self._path, size_bytes):
@@ -54,6 +56,7 @@ class MasterSnapshot:
             raise OrchestratorError(str(error), suggest_retry()) from error
 
     async def read_metadata(self) -> bytes:
+        """Return the content of the snapshot's metadata file, or empty bytes if it cannot be read."""
         path = beside(self._path)
         if not path:
             return b""
@@ -61,7 +64,7 @@ class MasterSnapshot:
         return output.stdout if output.exit_code == 0 else b""
 
     async def checksums(self) -> bytes | None:
-        """Return the checksum file beside the snapshot; None if there is none. Raises OrchestratorError."""
+        """Return the content of the snapshot's checksum file, or None if there is none. Raises OrchestratorError."""
         path = f"{self._path}{CHECKSUM_ENDING}"
         output = await self._read_head(path, MOST_CHECKSUM_BYTES)
         if output.failure:
@@ -69,18 +72,21 @@ class MasterSnapshot:
         return output.stdout if output.exit_code == 0 else None
 
     async def measure(self, *, hashed: bool = True) -> tuple[int, str]:
-        """The size in bytes and, with ``hashed``, the sha256, as the host computes them. Raises HostError."""
+        """Return the file's size in bytes and its sha256, both computed on the host.
+
+        The sha256 is empty unless ``with_sha256`` is set. Raises HostReadError.
+        """
         values: dict[str, str | tuple[str, ...]] = {"path": self._path, "hashed": "yes" if hashed else ""}
-        output = await self._look(Script(file="observe/measure.sh", values=values, timeout_s=HASH_S))
+        output = await self._query(Script(file="observe/measure.sh", values=values, timeout_s=HASH_S))
         words = output.text.split()
         if output.exit_code != 0 or "regular" not in words:
-            why = output.detail or output.stderr.decode("utf-8", "replace").strip() or "not a file"
-            raise HostReadError(f"{self._remote.name}: cannot read {self._path}: {why}")
+            reason = output.detail or output.stderr.decode("utf-8", "replace").strip() or "not a file"
+            raise HostReadError(f"{self._remote.name}: cannot read {self._path}: {reason}")
         return to_int(words[0]), words[-2] if hashed else ""
 
-    async def _read_head(self, path: str, most_bytes: int) -> Output:
-        values: dict[str, str | tuple[str, ...]] = {"path": path, "bytes": str(most_bytes)}
-        return await self._look(Script(file="observe/head.sh", values=values, timeout_s=LOOK_S))
+    async def _read_head(self, path: str, max_bytes: int) -> Output:
+        values: dict[str, str | tuple[str, ...]] = {"path": path, "bytes": str(max_bytes)}
+        return await self._query(Script(file="observe/head.sh", values=values, timeout_s=LOOK_S))
 
-    async def _look(self, script: Script) -> Output:
+    async def _query(self, script: Script) -> Output:
         return await self._remote.query(script.command(self._scripts[script.file]))

@@ -1,4 +1,4 @@
-"""obstore's HTTP client: its settings and time limits, downloads that resume, and the causes of its errors."""
+"""Configure obstore's HTTP client, resume interrupted downloads, and describe obstore's errors."""
 
 from __future__ import annotations
 
@@ -21,18 +21,18 @@ from orchestrator.core.text import format_duration, format_size, printable
 if TYPE_CHECKING:
     from obstore import GetOptions
 
-_PREFIXES = {"s3": "AWS", "gs": "GOOGLE", "az": "AZURE"}
+_ENV_PREFIXES = {"s3": "AWS", "gs": "GOOGLE", "az": "AZURE"}
 _CLIENT_SETTINGS = (
     *("allow_http", "allow_invalid_certificates", "connect_timeout", "default_content_type", "user_agent"),
     *("http1_only", "http2_only", "http2_keep_alive_interval", "http2_keep_alive_timeout"),
     *("http2_keep_alive_while_idle", "http2_max_frame_size", "pool_idle_timeout", "pool_max_idle_per_host"),
     *("proxy_url", "proxy_ca_certificate", "proxy_excludes", "randomize_addresses"),
 )
-"""obstore ignores these settings of the environment once it is given any client option, so they are passed on."""
+"""obstore ignores these environment settings once it is given any client option, so they are passed explicitly."""
 _UNLIMITED_S = 365 * 86400
-"""obstore's timeout includes the body and cannot be turned off."""
-_PIECE_BYTES = 64 << 10
-_CAUSE_CHARACTERS = 300
+"""A substitute for no timeout: obstore's timeout includes the response body and cannot be turned off."""
+_CHUNK_BYTES = 64 << 10
+_MAX_CAUSE_CHARACTERS = 300
 _CAUSES = (
     (r"BadScheme", "the endpoint is not https: set AWS_ALLOW_HTTP=true to allow that"),
     (r"InvalidCertificate\(\s*(\w+)", r"the store's TLS certificate is not trusted: \1"),
@@ -42,16 +42,20 @@ _CAUSES = (
     (r"TimedOut|kind: Timeout", "the request timed out"),
     (r"IncompleteBody|IncompleteMessage|UnexpectedEof", "the connection was cut"),
 )
-"""Patterns in the debug part of an error. Its summary is "error sending request" for nearly all of them."""
+"""Patterns for the debug section of an error, each with a readable cause. The error's own summary is nearly always just
+"error sending request"."""
 
 
 @dataclass(frozen=True, slots=True)
 class Limits:
-    """The time limits of an object store.
+    """The time limits for an object store.
 
-    ``stalled_s`` limits a small request, and the wait for the next 64 KiB of a download. A download resumes until
-    nothing has arrived for ``give_up_s``. obstore reports no progress within an uploaded part, so ``part_s`` limits a
-    whole part: four parts of 5 MiB at once need 280 kbit/s. ``pause_s`` is the shortest pause before a retry.
+    Attributes:
+        stalled_s: The limit for a small request, and for the next 64 KiB of a download.
+        give_up_s: How long a download keeps retrying while no data arrives.
+        part_s: The limit for uploading one whole part, because obstore reports no progress within a part. With four
+            parts of 5 MiB in flight, the default requires 280 kbit/s.
+        pause_s: The shortest pause before a retry.
     """
 
     stalled_s: float = 60
@@ -61,20 +65,23 @@ class Limits:
 
 
 class DownloadError(OSError):
-    """A download cannot be resumed. The text is the cause."""
+    """A download cannot be resumed. The message gives the cause."""
 
 
-def open_client(place: Objects, timeout_s: float | None, pause_s: float, retries: int = 5) -> ObjectStore:
-    """Return a client whose requests may each take ``timeout_s``, or any time. No connection is opened yet."""
-    variables = {name: f"{_PREFIXES[place.scheme]}_{name.upper()}" for name in _CLIENT_SETTINGS}
+def open_client(location: Objects, timeout_s: float | None, pause_s: float, retries: int = 5) -> ObjectStore:
+    """Return a client whose requests time out after ``timeout_s``, or never if that is None.
+
+    No connection is opened yet.
+    """
+    variables = {name: f"{_ENV_PREFIXES[location.scheme]}_{name.upper()}" for name in _CLIENT_SETTINGS}
     options: Any = {name: os.environ[variable] for name, variable in variables.items() if variable in os.environ}
     options["timeout"] = f"{round(1000 * (timeout_s or _UNLIMITED_S))}ms"
     return from_url(
-        f"{place.scheme}://{place.bucket}",
+        f"{location.scheme}://{location.bucket}",
         client_options=options,
         retry_config={
             "max_retries": retries,
-            # A request that has timed out is retried once. S3 accepts its signature for 15 minutes.
+            # This allows one retry of a request that timed out. S3 accepts a request's signature for 15 minutes.
             "retry_timeout": timedelta(seconds=1.25 * (timeout_s or 60)),
             "backoff": {
                 "init_backoff": timedelta(seconds=pause_s),
@@ -86,22 +93,25 @@ def open_client(place: Objects, timeout_s: float | None, pause_s: float, retries
 
 
 async def download(client: ObjectStore, key: str, limits: Limits) -> AsyncIterator[bytes]:
-    """Yield an object in pieces, and resume after a cut or a stall. Raises DownloadError or an error of obstore."""
-    done, moved_s = 0, time.monotonic()
+    """Yield an object in chunks, resuming if the connection breaks or stalls.
+
+    Raises DownloadError or one of obstore's errors.
+    """
+    done_bytes, last_progress_s = 0, time.monotonic()
     options: GetOptions = {}
-    total: int | None = None
-    while total is None or done < total:
+    total_bytes: int | None = None
+    while total_bytes is None or done_bytes < total_bytes:
         try:
             async with asyncio.timeout(limits.stalled_s):
                 response = await obstore.get_async(client, key, options=options)
-            total, options["if_match"] = response.meta["size"], response.meta["e_tag"]
-            pieces = response.stream(min_chunk_size=_PIECE_BYTES)
-            while piece := await asyncio.wait_for(anext(pieces, None), limits.stalled_s):
-                done += len(piece)
-                options["range"] = {"offset": done}
-                yield bytes(piece)
-                moved_s = time.monotonic()
-            if done >= total:
+            total_bytes, options["if_match"] = response.meta["size"], response.meta["e_tag"]
+            chunks = response.stream(min_chunk_size=_CHUNK_BYTES)
+            while chunk := await asyncio.wait_for(anext(chunks, None), limits.stalled_s):
+                done_bytes += len(chunk)
+                options["range"] = {"offset": done_bytes}
+                yield bytes(chunk)
+                last_progress_s = time.monotonic()
+            if done_bytes >= total_bytes:
                 return
             cause = "the response ended early"
         except TimeoutError:
@@ -109,22 +119,24 @@ async def download(client: ObjectStore, key: str, limits: Limits) -> AsyncIterat
         except PreconditionError as error:
             raise DownloadError("the object was replaced during the download") from error
         except GenericError as error:
-            if total is None:  # the store has never responded, although obstore has retried
+            if total_bytes is None:  # the store has never responded, although obstore has retried
                 raise
             cause = cause_of(error)
-        if (idle_s := time.monotonic() - moved_s) >= limits.give_up_s:
-            raise DownloadError(f"{cause}; nothing arrived for {format_duration(idle_s)}, after {format_size(done)}")
+        if (idle_s := time.monotonic() - last_progress_s) >= limits.give_up_s:
+            raise DownloadError(
+                f"{cause}; nothing arrived for {format_duration(idle_s)}, after {format_size(done_bytes)}"
+            )
         await asyncio.sleep(limits.pause_s)
 
 
 def cause_of(error: Exception) -> str:
-    """Return the cause of an error of obstore as one line, without its internal structure."""
+    """Return the cause of an obstore error as one readable line, without the library's debug output."""
     summary, _, debug = str(error).partition("\n\nDebug source:")
     if status := re.search(r"status code: (\d{3}[^:\n]*)", summary):
-        # Only these two elements: the rest of an S3 error can repeat the request, with its session token.
+        # Show only Code and Message: the rest of an S3 error can echo the request, including its session token.
         reasons = re.findall(r"<(?:Code|Message)>([^<]+)<", summary) or re.findall(r'"message": *"([^"]+)"', summary)
-        return printable(": ".join((f"HTTP {status[1]}", *reasons)))[:_CAUSE_CHARACTERS]
-    for pattern, words in _CAUSES:
+        return printable(": ".join((f"HTTP {status[1]}", *reasons)))[:_MAX_CAUSE_CHARACTERS]
+    for pattern, template in _CAUSES:
         if match := re.search(pattern, debug):
-            return printable(match.expand(words))
+            return printable(match.expand(template))
     return printable((summary.strip() or type(error).__name__).splitlines()[0])

@@ -1,4 +1,4 @@
-"""Snapshots as people keep them: compressed, encrypted or in an archive."""
+"""Compress and encrypt backups, and extract snapshots from compressed, encrypted or archived files."""
 
 from __future__ import annotations
 
@@ -34,167 +34,189 @@ from orchestrator.core.backups.catalog import FileFacts, PackedFile
 from orchestrator.errors import UsageError
 from orchestrator.etcd.bbolt import read_metas
 
-_COMPRESSIONS: dict[bytes, Callable[[Any], Any]] = {
+_DECOMPRESSORS: dict[bytes, Callable[[Any], Any]] = {
     GZIP: lambda file: gzip.GzipFile(fileobj=file, mode="rb"),
     **dict.fromkeys((ZSTANDARD, *ZSTANDARD_SKIPPABLE), zstd.ZstdFile),
     BZIP2: bz2.BZ2File,
     XZ: lzma.LZMAFile,
 }
-_PIECE_BYTES = 1 << 20
+_CHUNK_BYTES = 1 << 20
 _BYTES_MAX = 64 << 30
-"""No snapshot unpacks to more: etcd advises against databases above 8 GiB."""
-_LAYERS_MAX = 8
-"""A file can be made that contains itself."""
-_READ_BYTES_MAX = 16 << 20
+"""The size limit for an unpacked snapshot. etcd advises against databases above 8 GiB."""
+_MAX_NESTING = 8
+"""The limit for nested archives and compression layers, because a crafted archive can contain itself."""
+_MAX_READ_BYTES = 16 << 20
 COMPRESSORS: dict[str, tuple[str, Callable[[IO[bytes]], Any]]] = {
     "zstd": (".zst", lambda file: zstd.ZstdFile(file, "w", options={zstd.CompressionParameter.checksum_flag: 1})),
     "gzip": (".gz", lambda file: gzip.GzipFile(fileobj=file, mode="wb", filename="", compresslevel=6)),
 }
-"""How a backup can be compressed: the ending of its name, and what opens a file to write to."""
-_BROKEN = (
+"""For each supported compression: the file name suffix, and a function that wraps an output file."""
+_UNPACK_ERRORS = (
     *(EOFError, OSError, zlib.error, lzma.LZMAError, zstd.ZstdError, tarfile.TarError, zipfile.BadZipFile),
-    *(RuntimeError, ValueError, OverflowError),  # zipfile's for a password, and for what it does not know; tarfile's
+    *(RuntimeError, ValueError, OverflowError),  # from zipfile (password, unsupported feature) and from tarfile
 )
 
 
 @dataclass(frozen=True, slots=True)
 class Packing:
-    """How to pack a backup before it is stored. ``compression`` is a name in ``COMPRESSORS``, or empty; ``recipients``
-    are those of ``age.read_recipients``."""
+    """How to compress and encrypt a backup before it is stored.
+
+    Attributes:
+        compression: A key of ``COMPRESSORS``, or empty for no compression.
+        recipients: The result of ``age.read_recipients``, or empty for no encryption.
+    """
 
     compression: str = ""
     recipients: tuple[Any, ...] = ()
 
 
 def packing_of(compression: str, recipients: Iterable[str]) -> Packing:
-    """What the operator asks for. Raises UsageError."""
+    """Validate the operator's choice of compression and load the age recipients. Raises UsageError."""
     if compression and compression not in COMPRESSORS:
         raise UsageError(f"unknown compression {compression!r} (expected {' or '.join(COMPRESSORS)})")
     return Packing(compression, age.read_recipients(recipients))
 
 
-def pack(part: Path, packing: Packing) -> PackedFile:
-    """Replace the file by its packed form: compressed first, then encrypted. Raises UsageError."""
-    made, ending = part.with_name(f"{part.name}.packing"), ""
+def pack(part: Path, options: Packing) -> PackedFile:
+    """Compress and then encrypt a file in place. The options determine which of the two steps apply.
+
+    Return the size, sha256 and file name suffix of the result. Raises UsageError.
+    """
+    temporary, suffix = part.with_name(f"{part.name}.packing"), ""
     try:
-        if packing.compression:
-            ending, opener = COMPRESSORS[packing.compression]
-            with part.open("rb") as source, private_file(made) as file, opener(file) as packed:
-                shutil.copyfileobj(source, packed, _PIECE_BYTES)
-            made.replace(part)
-        if packing.recipients:
-            private_file(made).close()
-            age.encrypt(part, made, packing.recipients)
-            made.replace(part)
-            ending += ".age"
+        if options.compression:
+            suffix, opener = COMPRESSORS[options.compression]
+            with part.open("rb") as source, private_file(temporary) as file, opener(file) as compressor:
+                shutil.copyfileobj(source, compressor, _CHUNK_BYTES)
+            temporary.replace(part)
+        if options.recipients:
+            private_file(temporary).close()
+            age.encrypt(part, temporary, options.recipients)
+            temporary.replace(part)
+            suffix += ".age"
         with part.open("rb") as file:
             os.fsync(file.fileno())
             sha256 = hashlib.file_digest(file, "sha256").hexdigest()
-            return PackedFile(size_bytes=file.tell(), sha256=sha256, ending=ending)
+            return PackedFile(size_bytes=file.tell(), sha256=sha256, ending=suffix)
     except OSError as error:
         raise refused(part, error) from error
     finally:
-        made.unlink(missing_ok=True)
+        temporary.unlink(missing_ok=True)
 
 
-def write_encrypted(content: bytes, part: Path, recipients: Sequence[Any]) -> FileFacts:
-    """Write these bytes encrypted to a new file that only its owner can read. Raises UsageError."""
+def write_encrypted(content: bytes, target: Path, recipients: Sequence[Any]) -> FileFacts:
+    """Encrypt bytes into a new file that only its owner can read, and return its size and sha256.
+
+    Raises UsageError.
+    """
     try:
-        private_file(part).close()
-        age.encrypt_bytes(content, part, recipients)
-        with part.open("rb") as file:
+        private_file(target).close()
+        age.encrypt_bytes(content, target, recipients)
+        with target.open("rb") as file:
             os.fsync(file.fileno())
             sha256 = hashlib.file_digest(file, "sha256").hexdigest()
             return FileFacts(size_bytes=file.tell(), sha256=sha256)
     except OSError as error:
-        raise refused(part, error) from error
+        raise refused(target, error) from error
 
 
-def decrypt(source: Path, part: Path, identity: Path, name: str) -> None:
-    """Write what ``source`` contains to ``part``, with a secret key of the file ``identity``. ``name`` is the source's,
-    for messages. Raises UsageError."""
+def decrypt(source: Path, target: Path, identity: Path, name: str) -> None:
+    """Decrypt ``source`` into the private file ``target``, with a secret key from the file ``identity``.
+
+    ``name`` identifies the source in error messages. Raises UsageError.
+    """
     try:
-        private_file(part).close()
-        age.decrypt(source, part, identity, name)
+        private_file(target).close()
+        age.decrypt(source, target, identity, name)
     except OSError as error:
-        raise _unreadable(error, part, f"{name} is damaged, and cannot be decrypted") from error
+        raise _to_usage_error(error, target, f"{name} is damaged, and cannot be decrypted") from error
 
 
-def unpack(source: Path, part: Path, name: str) -> None:
-    """Write the one snapshot that ``source`` contains to ``part``. ``name`` is the source's, for messages. Raises
-    UsageError."""
+def unpack(source: Path, target: Path, name: str) -> None:
+    """Extract the snapshot in ``source`` to ``target``. The source must contain exactly one snapshot.
+
+    ``name`` identifies the source in error messages. Raises UsageError.
+    """
     try:
         with source.open("rb") as file:
-            found = 0
-            for inside, snapshot in _snapshots(file):
-                found += 1
-                if found > 1:
-                    raise UsageError(f"{name} contains several snapshots, among them {inside}: unpack the right one")
-                _write(snapshot, part, name)
-            if not found:
+            snapshot_count = 0
+            for member_name, snapshot in _find_snapshots(file):
+                snapshot_count += 1
+                if snapshot_count > 1:
+                    raise UsageError(
+                        f"{name} contains several snapshots, among them {member_name}: unpack the right one"
+                    )
+                _write_snapshot(snapshot, target, name)
+            if not snapshot_count:
                 raise UsageError(f"{name} contains no etcd snapshot")
-    except _BROKEN as error:
-        raise _unreadable(error, part, f"{name} cannot be unpacked") from error
+    except _UNPACK_ERRORS as error:
+        raise _to_usage_error(error, target, f"{name} cannot be unpacked") from error
 
 
-def _unreadable(error: Exception, part: Path, what: str) -> UsageError:
-    """What an error says: the disk does not take the part, or something is wrong with the source."""
+def _to_usage_error(error: Exception, target: Path, context: str) -> UsageError:
+    """Convert an error to a UsageError that blames the target's disk for a system error, and otherwise the source."""
     if isinstance(error, OSError) and error.errno:
-        return refused(part, error)
-    return UsageError(f"{what}: {error}")
+        return refused(target, error)
+    return UsageError(f"{context}: {error}")
 
 
-class _Bounded:
-    """A file for libraries that read as many bytes into memory as an archive tells them to."""
+class _BoundedReader:
+    """A file wrapper that limits the size of each read.
+
+    tarfile and zipfile read as many bytes into memory as an archive's headers specify.
+    """
 
     def __init__(self, file: IO[bytes]) -> None:
         self._file = file
         self.seek, self.tell, self.seekable = file.seek, file.tell, file.seekable
 
     def read(self, size: int = -1) -> bytes:
-        found = self._file.read(size if 0 <= size <= _READ_BYTES_MAX else _READ_BYTES_MAX + 1)
-        if len(found) > _READ_BYTES_MAX:
-            raise tarfile.ReadError("a name in it, or its list of files, is too long")
-        return found
+        data = self._file.read(size if 0 <= size <= _MAX_READ_BYTES else _MAX_READ_BYTES + 1)
+        if len(data) > _MAX_READ_BYTES:
+            raise tarfile.ReadError("a file name or the file list is too long")
+        return data
 
 
-def _snapshots(file: IO[bytes], layer: int = 0) -> Iterator[tuple[str, IO[bytes]]]:
-    """Yield every snapshot in a file, however it is packed, with its name in its archive."""
-    if layer > _LAYERS_MAX:
-        raise tarfile.ReadError(f"it is packed more than {_LAYERS_MAX} times")
+def _find_snapshots(file: IO[bytes], depth: int = 0) -> Iterator[tuple[str, IO[bytes]]]:
+    """Yield the name and stream of every snapshot in a file, looking inside nested archives and compression.
+
+    The name is the snapshot's path in the outermost archive, or empty if there is no archive.
+    """
+    if depth > _MAX_NESTING:
+        raise tarfile.ReadError(f"it has more than {_MAX_NESTING} nested layers")
     head = file.read(HEAD_BYTES)
     file.seek(0)
-    for mark, unpacker in _COMPRESSIONS.items():
-        if head.startswith(mark):
-            with unpacker(file) as unpacked:
-                yield from _snapshots(unpacked, layer + 1)
+    for magic, decompressor in _DECOMPRESSORS.items():
+        if head.startswith(magic):
+            with decompressor(file) as decompressed:
+                yield from _find_snapshots(decompressed, depth + 1)
             return
     if head.startswith(ZIP):
-        with zipfile.ZipFile(cast(IO[bytes], _Bounded(file))) as archive:
+        with zipfile.ZipFile(cast(IO[bytes], _BoundedReader(file))) as archive:
             for entry in archive.infolist():
                 with archive.open(entry) as member:
-                    yield from _named(entry.filename, member, layer)
+                    yield from _find_in_member(entry.filename, member, depth)
     elif head[TAR_AT:].startswith(TAR):
-        with tarfile.open(fileobj=cast(IO[bytes], _Bounded(file)), mode="r:") as tar:
-            for each in tar:
-                if each.isfile() and (content := tar.extractfile(each)):
-                    yield from _named(each.name, content, layer)
+        with tarfile.open(fileobj=cast(IO[bytes], _BoundedReader(file)), mode="r:") as tar:
+            for tar_entry in tar:
+                if tar_entry.isfile() and (content := tar.extractfile(tar_entry)):
+                    yield from _find_in_member(tar_entry.name, content, depth)
     elif any(read_metas(memoryview(head))):
         yield "", file
 
 
-def _named(name: str, member: IO[bytes], layer: int) -> Iterator[tuple[str, IO[bytes]]]:
+def _find_in_member(name: str, member: IO[bytes], depth: int) -> Iterator[tuple[str, IO[bytes]]]:
     if ".." in name.replace("\\", "/").split("/"):
-        raise tarfile.ReadError(f"the path {name!r} in it leads out of it")
-    for _, snapshot in _snapshots(member, layer + 1):
+        raise tarfile.ReadError(f"the path {name!r} points outside the archive")
+    for _, snapshot in _find_snapshots(member, depth + 1):
         yield name, snapshot
 
 
-def _write(snapshot: IO[bytes], part: Path, name: str) -> None:
-    left = _BYTES_MAX
-    with part.open("wb") as file:
-        while piece := snapshot.read(min(left + 1, _PIECE_BYTES)):
-            left -= len(piece)
-            if left < 0:
+def _write_snapshot(snapshot: IO[bytes], target: Path, name: str) -> None:
+    remaining_bytes = _BYTES_MAX
+    with target.open("wb") as file:
+        while chunk := snapshot.read(min(remaining_bytes + 1, _CHUNK_BYTES)):
+            remaining_bytes -= len(chunk)
+            if remaining_bytes < 0:
                 raise UsageError(f"{name} unpacks to more than {_BYTES_MAX >> 30} GiB: a snapshot is never that large")
-            file.write(piece)
+            file.write(chunk)

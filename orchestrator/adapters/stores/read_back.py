@@ -1,4 +1,7 @@
-"""Reads a stored file back. No checksum of a store is relied on: SFTP has none, and object stores differ."""
+"""Verify an upload by reading it back.
+
+The stores' own checksums are not used, because SFTP has none and those of object stores differ.
+"""
 
 from __future__ import annotations
 
@@ -12,25 +15,28 @@ from orchestrator.etcd.snapshot import SnapshotFacts
 
 
 class WrongContentError(OrchestratorError):
-    """The stored file was read to its end and differs. Only this justifies deleting a complete upload."""
+    """The stored file was read completely and differs from the original.
+
+    This is the only error that justifies deleting a finished upload.
+    """
 
 
-async def compare(pieces: AsyncIterator[bytes], sent: FileFacts | SnapshotFacts, place: Objects | Sftp) -> None:
-    """Raise WrongContentError if the stored file is not the sent one."""
-    digest, done = hashlib.sha256(), 0
-    async for piece in pieces:
-        digest.update(piece)
-        done += len(piece)
-    if (done, digest.hexdigest()) != (sent.size_bytes, sent.sha256):
+async def compare(chunks: AsyncIterator[bytes], expected: FileFacts | SnapshotFacts, location: Objects | Sftp) -> None:
+    """Raise WrongContentError unless the chunks of the stored file have the expected size and sha256."""
+    digest, size_bytes = hashlib.sha256(), 0
+    async for chunk in chunks:
+        digest.update(chunk)
+        size_bytes += len(chunk)
+    if (size_bytes, digest.hexdigest()) != (expected.size_bytes, expected.sha256):
         raise WrongContentError(
-            f"{place}: the stored file differs from the sent one: wrong size or sha256", suggest_retry()
+            f"{location}: the stored file differs from the sent one: wrong size or sha256", suggest_retry()
         )
 
 
-def unverified(address: str, sent: FileFacts | SnapshotFacts, cause: str) -> OrchestratorError:
+def unverified(address: str, expected: FileFacts | SnapshotFacts, cause: str) -> OrchestratorError:
     """Return the error for a complete upload that could not be read back."""
     return OrchestratorError(
         f"{address} was uploaded, but cannot be read back: {cause}; "
-        f"it is kept, but does not count as a backup; its sha256 must be {sent.sha256}",
+        f"it is kept, but does not count as a backup; its sha256 must be {expected.sha256}",
         suggest_retry(),
     )

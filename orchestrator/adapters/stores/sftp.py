@@ -1,7 +1,7 @@
-"""Files on another host over SFTP: backups stored there, and snapshots read from there.
+"""Store backups and read snapshots on another host over SFTP.
 
-The route to that host is the operator's ssh_config. Its host key is checked in the same way as for a host of the
-inventory, and the only login is by key.
+The operator's ssh_config determines the route to that host. Its host key is checked in the same way as for a host of
+the inventory. Only key-based login is supported.
 """
 
 from __future__ import annotations
@@ -43,123 +43,130 @@ from orchestrator.errors import (
 from orchestrator.etcd.snapshot import SnapshotFacts
 from orchestrator.ports import Progress
 
-_PIECE_BYTES = 4 << 20
-"""asyncssh sends a piece as many concurrent requests: on a slow route each piece costs one round trip."""
+_CHUNK_BYTES = 4 << 20
+"""asyncssh sends a chunk as many concurrent requests, so on a high-latency link each chunk costs one round trip."""
 
 
 @contextlib.asynccontextmanager
-async def open_sftp(place: Sftp) -> AsyncIterator[SftpFiles]:
-    """Connect to a place. Raises UnreachableError, LoginError or UsageError."""
+async def open_sftp(location: Sftp) -> AsyncIterator[SftpFiles]:
+    """Connect to an SFTP location and yield access to its files. Raises UnreachableError, LoginError or UsageError."""
     async with contextlib.AsyncExitStack() as stack:
-        line = _line(named(place.login), stack)
+        connection = _make_connection(named(location.login), stack)
         try:
-            await line.open()
-            client = await stack.enter_async_context(await (await line.connection()).start_sftp_client())
+            await connection.open()
+            client = await stack.enter_async_context(await (await connection.connection()).start_sftp_client())
         except NoAnswerError as error:
-            kind = LoginError if error.failure is Failure.LOGIN else UnreachableError
-            raise kind(error.detail, suggest_external("sftp", place.login)) from error
+            error_class = LoginError if error.failure is Failure.LOGIN else UnreachableError
+            raise error_class(error.detail, suggest_external("sftp", location.login)) from error
         except (asyncssh.Error, OSError) as error:
             raise UnreachableError(
-                f"{place}: SFTP is not available: {error}", suggest_external("sftp", place.login)
+                f"{location}: SFTP is not available: {error}", suggest_external("sftp", location.login)
             ) from error
-        yield SftpFiles(client, place)
+        yield SftpFiles(client, location)
 
 
-def _line(endpoint: Endpoint, stack: contextlib.AsyncExitStack) -> Connection:
-    """Open a line so that a bastion is closed after the lines through it."""
-    line = Connection(endpoint, _line(endpoint.via, stack) if endpoint.via else None, Timeouts())
-    stack.push_async_callback(line.close)
-    return line
+def _make_connection(endpoint: Endpoint, stack: contextlib.AsyncExitStack) -> Connection:
+    """Create a connection and those to its bastions. The stack closes each bastion after the connection through it."""
+    connection = Connection(endpoint, _make_connection(endpoint.via, stack) if endpoint.via else None, Timeouts())
+    stack.push_async_callback(connection.close)
+    return connection
 
 
 class SftpFiles:
-    """Implements ``ports.BackupStore`` for a folder, and ``ports.StoredSnapshot`` for a single file."""
+    """A location on an SFTP server.
 
-    def __init__(self, client: asyncssh.SFTPClient, place: Sftp) -> None:
-        self.progress_label = str(place)
+    It implements ``ports.BackupStore`` if the location is a directory, and ``ports.StoredSnapshot`` if it is a file.
+    """
+
+    def __init__(self, client: asyncssh.SFTPClient, location: Sftp) -> None:
+        self.progress_label = str(location)
         self._client = client
-        self._place = place
-        self._folder = place.path.removeprefix("~/") or "."  # a relative path starts at the home folder
+        self._location = location
+        self._base_path = location.path.removeprefix("~/") or "."  # a relative path starts at the home directory
 
     async def store(self, name: str, part: Path, facts: BackupMetadata, progress: Progress) -> str:
-        return await self._keep(name, f"{name}{facts.ending}", part, facts.file, progress, facts)
+        """Upload and verify a backup, write its metadata file, and return the backup's address."""
+        return await self._upload(name, f"{name}{facts.ending}", part, facts.file, progress, facts)
 
     async def store_companion(self, file: str, part: Path, facts: FileFacts, progress: Progress) -> str:
-        return await self._keep(file, file, part, facts, progress)
+        """Upload and verify an additional file of a backup, and return its address."""
+        return await self._upload(file, file, part, facts, progress)
 
-    async def _keep(
+    async def _upload(
         self,
         name: str,
         file_name: str,
         part: Path,
-        sent: FileFacts | SnapshotFacts,
+        expected: FileFacts | SnapshotFacts,
         progress: Progress,
-        facts: BackupMetadata | None = None,
+        metadata: BackupMetadata | None = None,
     ) -> str:
-        path, arriving = self._path(file_name), self._path(f"{name}.part")
-        with self._translated_errors(f"{self._place}: cannot keep {file_name}"):
-            await self._make_folder()
+        """Upload to `NAME.part`, verify it by reading it back, write any metadata, and rename it to ``file_name``."""
+        path, part_path = self._path(file_name), self._path(f"{name}.part")
+        with self._translated_errors(f"{self._location}: cannot store {file_name}"):
+            await self._make_directory()
             if await self._client.exists(path):
-                raise OrchestratorError(f"{self._place.child(file_name)} already exists", suggest_retry())
+                raise OrchestratorError(f"{self._location.child(file_name)} already exists", suggest_retry())
             private = asyncssh.SFTPAttrs(permissions=0o600)
-            file = await self._client.open(arriving, "xb", attrs=private)  # never touches another process's part file
+            file = await self._client.open(part_path, "xb", attrs=private)  # never touches another process's part file
             try:
                 await self._write(file, part, progress)
             except BaseException:
-                await self._discard(arriving)
+                await self._discard(part_path)
                 raise
-        address = str(self._place.child(f"{name}.part"))
+        address = str(self._location.child(f"{name}.part"))
         try:
-            await compare(self._pieces(arriving), sent, self._place)
+            await compare(self._pieces(part_path), expected, self._location)
         except WrongContentError:
-            await self._discard(arriving)
+            await self._discard(part_path)
             raise
         except (asyncssh.Error, OSError) as error:
-            raise unverified(address, sent, str(error)) from error
-        with self._translated_errors(f"{address} is stored and verified, but cannot become {file_name}"):
-            if facts:
-                await self._put_facts(name, facts)
-            await self._rename(arriving, path)
-        return str(self._place.child(file_name))
+            raise unverified(address, expected, str(error)) from error
+        with self._translated_errors(f"{address} is stored and verified, but cannot be renamed to {file_name}"):
+            if metadata:
+                await self._write_metadata_file(name, metadata)
+            await self._rename(part_path, path)
+        return str(self._location.child(file_name))
 
     async def _discard(self, path: str) -> None:
         with contextlib.suppress(asyncssh.Error, OSError):
             await self._client.remove(path)
 
-    async def _make_folder(self) -> None:
-        if not await self._client.exists(self._folder):
-            await self._client.makedirs(self._folder, asyncssh.SFTPAttrs(permissions=0o700), exist_ok=True)
+    async def _make_directory(self) -> None:
+        if not await self._client.exists(self._base_path):
+            await self._client.makedirs(self._base_path, asyncssh.SFTPAttrs(permissions=0o700), exist_ok=True)
 
     async def _write(self, file: asyncssh.SFTPClientFile, part: Path, progress: Progress) -> None:
-        done = 0
+        done_bytes = 0
         async with file:
             with part.open("rb") as source:
-                while piece := source.read(_PIECE_BYTES):
-                    await file.write(piece)
-                    done += len(piece)
-                    progress(done)
+                while chunk := source.read(_CHUNK_BYTES):
+                    await file.write(chunk)
+                    done_bytes += len(chunk)
+                    progress(done_bytes)
             await _flush(file)
 
-    async def _put_facts(self, name: str, facts: BackupMetadata) -> None:
+    async def _write_metadata_file(self, name: str, metadata: BackupMetadata) -> None:
         path = self._path(f"{name}{FACTS_ENDING}")
         async with self._client.open(path, "wb", attrs=asyncssh.SFTPAttrs(permissions=0o600)) as file:
-            await file.write(facts_text(facts).encode())
+            await file.write(facts_text(metadata).encode())
             await _flush(file)
 
     async def _rename(self, old: str, new: str) -> None:
-        """Rename without overwriting another file: SFTP's own rename refuses that."""
+        """Rename a file. SFTP's standard rename refuses to overwrite an existing file."""
         await self._client.rename(old, new)
 
     async def list_backups(self, cluster: str = "") -> tuple[StoredBackup, ...]:
-        found = []
-        with self._translated_errors(f"{self._place}: cannot list the backups"):
-            for entry in await self._client.readdir(self._folder):
-                file = _text(entry.filename)
+        """Return the backups of the given cluster, or of all clusters, sorted by name."""
+        backups = []
+        with self._translated_errors(f"{self._location}: cannot list the backups"):
+            for entry in await self._client.readdir(self._base_path):
+                file = _decode_name(entry.filename)
                 if belongs(file, cluster):
-                    found.append(kept(file, entry.attrs.size or 0, await self._read_facts(beside(file))))
-        return tuple(sorted(found, key=lambda it: it.name))
+                    backups.append(kept(file, entry.attrs.size or 0, await self._read_metadata_file(beside(file))))
+        return tuple(sorted(backups, key=lambda backup: backup.name))
 
-    async def _read_facts(self, name: str) -> bytes:
+    async def _read_metadata_file(self, name: str) -> bytes:
         try:
             async with self._client.open(self._path(name), "rb") as file:
                 content = await file.read()
@@ -169,34 +176,35 @@ class SftpFiles:
         return content
 
     async def remove(self, file: str) -> None:
-        with self._translated_errors(f"{self._place}: cannot remove {file}"):
+        """Delete a backup file and the files that belong to it."""
+        with self._translated_errors(f"{self._location}: cannot remove {file}"):
             for name in files_of(file):
                 with contextlib.suppress(asyncssh.SFTPNoSuchFile):
                     await self._client.remove(self._path(name))
 
     async def size_bytes(self) -> int:
-        """Return the size of the single file that the place names. Raises UsageError if there is none."""
-        with self._translated_errors(f"cannot read {self._place}"):
-            attrs = await self._client.stat(self._folder)
+        """Return the size of the file at this location. Raises UsageError if there is none."""
+        with self._translated_errors(f"cannot read {self._location}"):
+            attrs = await self._client.stat(self._base_path)
         if not stat.S_ISREG(attrs.permissions or stat.S_IFREG):
-            raise UsageError(f"{self._place} is not a file")
+            raise UsageError(f"{self._location} is not a file")
         return attrs.size or 0
 
     async def chunks(self) -> AsyncIterator[bytes]:
-        """Yield the single file that the place names."""
-        with self._translated_errors(f"cannot read {self._place}"):
-            async for piece in self._pieces(self._folder):
-                yield piece
+        """Yield the file at this location in chunks."""
+        with self._translated_errors(f"cannot read {self._location}"):
+            async for chunk in self._pieces(self._base_path):
+                yield chunk
 
     async def _pieces(self, path: str) -> AsyncIterator[bytes]:
         async with self._client.open(path, "rb") as file:
-            while piece := await file.read(_PIECE_BYTES):
-                assert isinstance(piece, bytes)
-                yield piece
+            while chunk := await file.read(_CHUNK_BYTES):
+                assert isinstance(chunk, bytes)
+                yield chunk
 
     async def read_metadata(self) -> bytes:
-        """Return the facts beside the single file that the place names; empty if they cannot be read."""
-        if path := beside(self._folder):
+        """Return the content of the snapshot's metadata file, or empty bytes if it cannot be read."""
+        if path := beside(self._base_path):
             with contextlib.suppress(asyncssh.Error, OSError):
                 async with self._client.open(path, "rb") as file:
                     content = await file.read(MOST_FACTS_BYTES)
@@ -205,9 +213,9 @@ class SftpFiles:
         return b""
 
     async def checksums(self) -> bytes | None:
-        """Return the checksum file beside the single file that the place names."""
-        path = f"{self._folder}{CHECKSUM_ENDING}"
-        with self._translated_errors(f"cannot read {self._place}{CHECKSUM_ENDING}"):
+        """Return the snapshot's checksum file: None if there is none, and empty bytes if access is denied."""
+        path = f"{self._base_path}{CHECKSUM_ENDING}"
+        with self._translated_errors(f"cannot read {self._location}{CHECKSUM_ENDING}"):
             if not await self._client.isfile(path):
                 return None
             try:
@@ -219,23 +227,23 @@ class SftpFiles:
         return content
 
     def _path(self, name: str) -> str:
-        return posixpath.join(self._folder, name)
+        return posixpath.join(self._base_path, name)
 
     @contextlib.contextmanager
-    def _translated_errors(self, what: str) -> Iterator[None]:
+    def _translated_errors(self, context: str) -> Iterator[None]:
         try:
             yield
         except asyncssh.SFTPNoSuchFile as error:
-            raise UsageError(f"{what}: {error.reason}", suggest_external("sftp", self._place.login)) from error
+            raise UsageError(f"{context}: {error.reason}", suggest_external("sftp", self._location.login)) from error
         except (asyncssh.Error, OSError) as error:
-            raise OrchestratorError(f"{what}: {error}", suggest_retry()) from error
+            raise OrchestratorError(f"{context}: {error}", suggest_retry()) from error
 
 
 async def _flush(file: asyncssh.SFTPClientFile) -> None:
-    """Flush to the disk, if the server offers that (`fsync@openssh.com`)."""
+    """Flush the file to the server's disk, if the server supports `fsync@openssh.com`."""
     with contextlib.suppress(asyncssh.SFTPOpUnsupported):
         await file.fsync()
 
 
-def _text(name: str | bytes) -> str:
+def _decode_name(name: str | bytes) -> str:
     return name if isinstance(name, str) else name.decode("utf-8", "replace")

@@ -1,4 +1,4 @@
-"""A snapshot on the laptop's disk. It is mapped, never read into memory."""
+"""Read a snapshot file on the laptop. The file is memory-mapped rather than loaded into memory."""
 
 from __future__ import annotations
 
@@ -30,32 +30,34 @@ def open_snapshot(
     allow_unhashed: bool = False,
     progress: Callable[[int], None] | None = None,
 ) -> Reading:
-    """Read a snapshot; every live key is passed to the consumers. ``progress`` receives the number of bytes hashed.
+    """Read a snapshot and pass every live key to the consumers.
 
-    Raises UsageError if there is no file, SnapshotError (exit 3) if it is not whole.
+    ``progress`` is called with the number of bytes hashed so far. Raises UsageError if the file cannot be opened, and
+    SnapshotError (exit code 3) if it is truncated or damaged.
     """
-    buffer = _mapped(path)
-    hashing = _Hashing(buffer, progress)
-    hashing.start()
+    buffer = _map_file(path)
+    hash_thread = _HashThread(buffer, progress)
+    hash_thread.start()
     try:
-        return read_snapshot(buffer, *consumers, allow_unhashed=allow_unhashed, hashed_by=hashing.result)
+        return read_snapshot(buffer, *consumers, allow_unhashed=allow_unhashed, hashed_by=hash_thread.result)
     except SnapshotError as error:
         raise SnapshotError(error.fault, f"snapshot {path}: {error.message}; {error.remedy}") from error
     finally:
-        hashing.join()
+        hash_thread.join()
 
 
 def open_keys(path: Path, progress: Callable[[int], None], skipped: list[str] | None = None) -> Keyspace:
-    """Find every key of a snapshot. The file is not verified: that takes ten times longer.
+    """Return an index of all keys in a snapshot. The file is not verified, which would take ten times longer.
 
-    ``progress`` receives the number of bytes read. Raises UsageError if there is no file, RefusedError if its keys
-    cannot be read. With ``skipped``, damaged pages are listed there instead.
+    ``progress`` is called with the number of bytes read so far. Raises UsageError if the file cannot be opened, and
+    RefusedError if its keys cannot be read. If a ``skipped`` list is given, damaged pages are skipped and described in
+    that list instead.
     """
-    buffer = _mapped(path)
+    buffer = _map_file(path)
     try:
         refuse_strange_size(buffer)
         body = buffer[: body_bytes(len(buffer))]
-        with suppress(CorruptError):  # the careful walk takes twice as long
+        with suppress(CorruptError):  # try without skipping first: checking for damaged pages takes twice as long
             return survey(Database(body), report=progress)
         return survey(Database(body, skipped), report=progress)
     except (CorruptError, SnapshotError) as error:
@@ -64,8 +66,8 @@ def open_keys(path: Path, progress: Callable[[int], None], skipped: list[str] | 
         ) from error
 
 
-class _Hashing(threading.Thread):
-    """Computes the digest while the pages are walked: hashlib releases the GIL."""
+class _HashThread(threading.Thread):
+    """A thread that hashes the snapshot while the caller reads its pages. hashlib releases the GIL."""
 
     def __init__(self, buffer: memoryview, progress: Callable[[int], None] | None) -> None:
         super().__init__(daemon=True)
@@ -83,23 +85,28 @@ class _Hashing(threading.Thread):
 
 
 def verify_snapshot(path: Path, progress: Callable[[int], None]) -> Verification:
-    """Verify a snapshot file; ``progress`` counts up to twice its size. Raises UsageError if there is no file."""
-    buffer = _mapped(path)
-    hashing = _Hashing(buffer, progress)
-    hashing.start()
+    """Verify a snapshot file. Raises UsageError if it cannot be opened.
+
+    The byte count passed to ``progress`` reaches twice the file's size, because the file is both hashed and read.
+    """
+    buffer = _map_file(path)
+    hash_thread = _HashThread(buffer, progress)
+    hash_thread.start()
     try:
-        return verify(buffer, progress, hashing.result)
+        return verify(buffer, progress, hash_thread.result)
     finally:
-        hashing.join()
+        hash_thread.join()
 
 
-def _mapped(path: Path) -> memoryview:
-    """Map a file. The map is not closed explicitly, because a traceback may still hold slices of it."""
+def _map_file(path: Path) -> memoryview:
+    """Memory-map a file. The map is never closed explicitly, because a traceback may still hold slices of it."""
     try:
         with path.open("rb") as file:
             if path.stat().st_size == 0:  # mmap refuses an empty file
                 return memoryview(b"")
             return memoryview(mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ))
     except (OSError, ValueError) as error:
-        text = error.strerror if isinstance(error, OSError) else str(error)
-        raise UsageError(f"cannot read the snapshot {path}: {text}", suggest_external("ls", "-l", str(path))) from error
+        reason = error.strerror if isinstance(error, OSError) else str(error)
+        raise UsageError(
+            f"cannot read the snapshot {path}: {reason}", suggest_external("ls", "-l", str(path))
+        ) from error

@@ -1,4 +1,7 @@
-"""A private folder on the laptop in which a file arrives; it is removed when the command ends."""
+"""Spools: private directories on the laptop that receive downloads.
+
+A download is written to a part file (`NAME.part`). A temporary spool is deleted when the command exits.
+"""
 
 from __future__ import annotations
 
@@ -18,18 +21,21 @@ from orchestrator.core.text import format_size
 from orchestrator.errors import OrchestratorError, UsageError, suggest_external, suggest_retry
 
 _PREFIX = "spool-"
-_SWEEPER = 'read -r _ || command -p rm -rf -- "$1"'
-"""When this process ends, in whatever way, the standard input of this shell ends."""
+_CLEANUP_SCRIPT = 'read -r _ || command -p rm -rf -- "$1"'
+"""Deletes the directory `$1` once the shell's standard input closes, which happens however this process exits."""
 
 
 def private_file(path: Path) -> BinaryIO:
-    """Open a new file that only its owner can read. An old one is deleted: it may be a link, or another user's."""
+    """Create and open a file that only its owner can read.
+
+    An existing file is deleted first, because it could be a symbolic link or belong to another user.
+    """
     path.unlink(missing_ok=True)
     return os.fdopen(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb")
 
 
 class Spool:
-    """A folder for part files, created if missing. All methods raise UsageError if it is not writable."""
+    """A directory for part files, created if it is missing. Raises UsageError if it is not writable."""
 
     def __init__(self, path: Path) -> None:
         self.path = path
@@ -39,7 +45,7 @@ class Spool:
             raise refused(path, error) from error
 
     def part(self, name: str) -> Path:
-        """Return the path of the bytes received so far, a name that is never taken for a backup."""
+        """Return the path of a download's part file. Its suffix keeps it from being mistaken for a backup."""
         return self.path / f"{name}.part"
 
     def free_bytes(self) -> int:
@@ -47,32 +53,33 @@ class Spool:
         return shutil.disk_usage(self.path).free
 
     def why_no_room(self, size_bytes: int) -> str:
-        """Say why a file of that size does not fit; empty if it does."""
-        free = self.free_bytes()
-        return (
-            f"it has {format_size(size_bytes)}, but {self.path} has {format_size(free)} free"
-            if size_bytes > free
-            else ""
-        )
+        """Return a message if a file of this size does not fit on the disk, or else an empty string."""
+        free_bytes = self.free_bytes()
+        if size_bytes <= free_bytes:
+            return ""
+        return f"it needs {format_size(size_bytes)}, but {self.path} has {format_size(free_bytes)} free"
 
     async def receive(
         self, name: str, chunks: AsyncIterator[bytes], moved: Callable[[int], None], most_bytes: int | None = None
     ) -> str:
-        """Write the part file and return its sha256. ``moved`` receives the number of bytes so far. Raises
-        OrchestratorError if more than ``most_bytes`` arrive."""
+        """Write the chunks to the part file and return their sha256.
+
+        ``progress`` is called with the number of bytes written so far. Raises OrchestratorError if more than
+        ``max_bytes`` arrive.
+        """
         part = self.part(name)
-        digest, done = hashlib.sha256(), 0
+        digest, done_bytes = hashlib.sha256(), 0
         try:
             with private_file(part) as file:
                 async for chunk in chunks:
-                    done += len(chunk)
-                    if most_bytes is not None and done > most_bytes:
+                    done_bytes += len(chunk)
+                    if most_bytes is not None and done_bytes > most_bytes:
                         raise OrchestratorError(
                             f"{name} is longer than its announced size, {most_bytes} bytes", suggest_retry()
                         )
                     file.write(chunk)
                     digest.update(chunk)
-                    moved(done)
+                    moved(done_bytes)
                 file.flush()
                 os.fsync(file.fileno())
         except OSError as error:
@@ -85,46 +92,49 @@ class Spool:
 
 
 @contextlib.contextmanager
-def passing_spool(below: Path) -> Iterator[Spool]:
-    """A spool that is removed at the end, even if the command is killed. What a power cut has left goes first.
+def passing_spool(parent: Path) -> Iterator[Spool]:
+    """Yield a spool under ``parent`` that is deleted afterwards, even if this process is killed.
 
-    What they contain holds every Secret of a cluster. Each is locked by its command while that runs.
+    A snapshot contains every Secret of its cluster, so spools that a power failure left behind are deleted first. A
+    spool that is in use is recognised by the lock that its command holds.
     """
-    Spool(below)
-    _refuse_others(below)
-    with contextlib.ExitStack() as held:
-        with _locked(below, wait=True):  # or else another command removes the new folder before it is locked
-            for old in below.glob(f"{_PREFIX}*"):
-                with _locked(old) as free:
-                    if free:
-                        shutil.rmtree(old, ignore_errors=True)
-            folder = Path(tempfile.mkdtemp(prefix=_PREFIX, dir=below))
-            held.enter_context(_locked(folder))
-        argv = ["/bin/sh", "-c", _SWEEPER, "sh", str(folder)]
-        sweeper = held.enter_context(subprocess.Popen(argv, stdin=subprocess.PIPE, start_new_session=True))
+    Spool(parent)  # creates the directory
+    _require_private(parent)
+    with contextlib.ExitStack() as stack:
+        with _lock_directory(parent, wait=True):  # or another command could delete the new spool before it is locked
+            for leftover in parent.glob(f"{_PREFIX}*"):
+                with _lock_directory(leftover) as is_unused:
+                    if is_unused:
+                        shutil.rmtree(leftover, ignore_errors=True)
+            directory = Path(tempfile.mkdtemp(prefix=_PREFIX, dir=parent))
+            stack.enter_context(_lock_directory(directory))
+        argv = ["/bin/sh", "-c", _CLEANUP_SCRIPT, "sh", str(directory)]
+        cleaner = stack.enter_context(subprocess.Popen(argv, stdin=subprocess.PIPE, start_new_session=True))
         try:
-            yield Spool(folder)
+            yield Spool(directory)
         finally:
-            shutil.rmtree(folder, ignore_errors=True)
-            sweeper.kill()
+            shutil.rmtree(directory, ignore_errors=True)
+            cleaner.kill()
 
 
-def _refuse_others(folder: Path) -> None:
-    """Raises UsageError if another user could replace what is in this folder, such as a checked snapshot."""
-    found = folder.lstat()
-    if not stat.S_ISDIR(found.st_mode) or found.st_uid != os.geteuid() or found.st_mode & 0o022:
+def _require_private(directory: Path) -> None:
+    """Raise UsageError if another user could replace files in this directory, such as a verified snapshot."""
+    status = directory.lstat()
+    if not stat.S_ISDIR(status.st_mode) or status.st_uid != os.geteuid() or status.st_mode & 0o022:
         raise UsageError(
-            f"{folder} can be changed by other users: set TMPDIR to a folder of your own",
-            suggest_external("ls", "-ld", str(folder)),
+            f"{directory} can be changed by other users: set TMPDIR to a directory of your own",
+            suggest_external("ls", "-ld", str(directory)),
         )
 
 
 @contextlib.contextmanager
-def _locked(folder: Path, *, wait: bool = False) -> Iterator[bool]:
-    """Return whether this process now owns the folder; False if another process does, or the folder is gone. With
-    ``wait``, wait for the other process."""
+def _lock_directory(directory: Path, *, wait: bool = False) -> Iterator[bool]:
+    """Try to lock a directory, and yield whether that succeeded.
+
+    It fails if the directory does not exist or another process holds the lock. With ``wait``, wait for that process.
+    """
     try:
-        handle = os.open(folder, os.O_RDONLY)
+        handle = os.open(directory, os.O_RDONLY)
     except OSError:
         yield False
         return
@@ -140,4 +150,5 @@ def _locked(folder: Path, *, wait: bool = False) -> Iterator[bool]:
 
 
 def refused(path: Path, error: OSError) -> UsageError:
+    """Return the error to raise when ``path`` cannot be written."""
     return UsageError(f"cannot write {path}: {error.strerror}")
