@@ -29,8 +29,8 @@ read_fact() { # NAME: prints the value of that fact in `output`.
 
 uses_old_files() { # Succeeds if a current file has the inode and birth time of a kept one.
     old=$(printf '%s\n' "$files" | while read -r _ inode birth _; do
-        printf '%s\n' "$kept" | grep "^[0-9]* $inode $birth "
-    done) || return 1
+        printf '%s\n' "$kept" | grep "^[0-9]* $inode $birth " || true
+    done)
     [ -n "$old" ]
 }
 

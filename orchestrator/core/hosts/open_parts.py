@@ -10,7 +10,7 @@ _MAX_PATH_LENGTH = 4096
 
 
 def parse_open_parts(text: str) -> tuple[str, ...]:
-    """Parse the paths that the function `open_parts` in ``templates/host/lib/is_trusted.sh`` prints."""
+    """Parse the paths that the function `untrusted_parts` in ``templates/host/lib/is_trusted.sh`` prints."""
     lines = text.split("\n", _MAX_PATHS)[:_MAX_PATHS]
     return tuple(dict.fromkeys(line[:_MAX_PATH_LENGTH] for line in lines if line.startswith("/")))
 

@@ -8,6 +8,6 @@ if [ "$sum" != "$sha256" ]; then
     echo "$source has changed since the plan was made: its sha256 is $sum, not $sha256"
     exit 1
 fi
-sync "$path.part.copy"
-mv -f "$path.part.copy" "$path"
+sync "$path.part.copy" || exit 1
+mv -f "$path.part.copy" "$path" || exit 1
 sync "${path%/*}"

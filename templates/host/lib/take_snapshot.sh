@@ -47,6 +47,6 @@ if [ "${sum%% *}" != "$trailer" ]; then
     echo "the safety snapshot is damaged: its sha256 trailer does not fit"
     exit 1
 fi
-sync "$safety.part"
-mv "$safety.part" "$safety"
+sync "$safety.part" || exit 1
+mv "$safety.part" "$safety" || exit 1
 sync "$STATE/$RUN"

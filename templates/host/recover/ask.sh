@@ -9,8 +9,9 @@
 {% include "host/lib/facts.sh" %}
 {% include "host/lib/readyz.sh" %}
 umask 077
-folder=$(mktemp -d "$memory/orchestrator.XXXXXX")/client
-clean_up() { rm -rf -- "${folder%/*}"; }
+private=$(mktemp -d "$memory/orchestrator.XXXXXX") || exit 1
+folder=$private/client
+clean_up() { rm -rf -- "$private"; }
 trap clean_up EXIT
 trap 'exit 1' HUP INT TERM
 {% include "host/lib/api_client.sh" %}
