@@ -1,4 +1,7 @@
-"""Stored backups: their names, their facts files, which members to ask for one, and which old ones to remove. Pure."""
+"""Stored backups: their names and metadata, which one is the newest, and which old ones to remove.
+
+This module also chooses the members from which a new backup is taken.
+"""
 
 from __future__ import annotations
 
@@ -18,34 +21,37 @@ from orchestrator.frozen import Frozen, canonical_json
 from orchestrator.parse_limit import WEIGHT_MAX, model_weight
 
 ENDING, FACTS_ENDING, SECRETS_ENDING = ".db", ".json", ".secrets.tar.age"
-_FILE = re.compile(r"(?P<name>.+?)\.db(\.zst|\.gz)?(\.age)?", re.DOTALL)
-"""A backup's file: plain, compressed, encrypted, or both."""
+_BACKUP_FILE = re.compile(r"(?P<name>.+?)\.db(\.zst|\.gz)?(\.age)?", re.DOTALL)
+"""The name of a backup's file, which may be compressed, encrypted, or both."""
 MOST_FACTS_BYTES = 1 << 20
-"""A larger facts file is not ours and is not read completely."""
-_BREAK_S = 100 * 86400
-_SECONDS_OF_A_DAY = 24 * 60 * 60
+"""A larger metadata file was not written by the orchestrator, and is not read to its end."""
+_MAX_GAP_S = 100 * 86400
+_DAY_S = 24 * 60 * 60
 
 
 class FileFacts(Frozen):
-    """The facts of a snapshot that a script can find without reading pages. ``sha256`` is the whole file's."""
+    """The size and the sha256 of a whole file, which a script can determine without reading the database's pages."""
 
     size_bytes: int
     sha256: str
 
 
 class PackedFile(FileFacts):
-    """The file of a backup that is compressed or encrypted. ``ending`` follows `.db` in its name, as in `.zst.age`."""
+    """A backup file that is compressed or encrypted. ``ending`` follows `.db` in its name, as in `.zst.age`."""
 
     ending: str
 
 
-class _Taken(Frozen):
-    """What was true when a backup was taken, for the checks before a restore.
+class _CommonMetadata(Frozen):
+    """The state of the cluster when a backup was taken, which the checks before a restore use.
 
-    ``shared_files`` has the sha256 by path of each file that all masters must share: certificate authorities,
-    service-account keys, the encryption configuration. What could not be read is empty, or missing in
-    ``shared_files``. Without a quorum a backup is what one member had: it may lack writes that the others have.
-    ``packed`` is None if the stored file is the snapshot itself.
+    Values that could not be read are empty, or absent from ``shared_files``.
+
+    Attributes:
+        shared_files: The sha256 of each file that all masters must share, by path. These are the CAs, the
+            service-account keys and the encryption configuration.
+        has_quorum: Whether the member had a quorum. If not, the backup may lack writes that other members have.
+        packed: The compressed or encrypted file, or None if the stored file is the plain snapshot.
     """
 
     format: int = 1
@@ -61,8 +67,8 @@ class _Taken(Frozen):
     packed: PackedFile | None = None
 
 
-class BackupMetadata(_Taken):
-    """The facts file of a backup that the command `backup` has taken and read."""
+class BackupMetadata(_CommonMetadata):
+    """The metadata of a backup that the `backup` command has taken and verified."""
 
     snapshot: SnapshotFacts
 
@@ -73,12 +79,12 @@ class BackupMetadata(_Taken):
 
     @property
     def ending(self) -> str:
-        """What follows the backup's name in that of its file."""
+        """The suffix that follows the backup's name in its file name, such as `.db.zst`."""
         return f"{ENDING}{self.packed.ending if self.packed else ''}"
 
 
-class ScheduledFacts(_Taken):
-    """The facts file of a scheduled backup, written by a master (``templates/units/facts.sh``)."""
+class ScheduledFacts(_CommonMetadata):
+    """The metadata of a scheduled backup, which a master writes with ``templates/units/facts.sh``."""
 
     snapshot: FileFacts
     kube_system_uid: str = ""
@@ -91,9 +97,14 @@ class ScheduledFacts(_Taken):
 
 @dataclass(frozen=True, slots=True)
 class StoredBackup:
-    """A stored backup. ``good``: it has a facts file and the size that the facts say. ``taken_at_s`` is 0 if neither
-    its name nor its facts tell the time. ``file`` is the name of its file. ``unreadable`` says why its facts file,
-    which exists, cannot be read."""
+    """A backup that was found in a storage location.
+
+    Attributes:
+        taken_at_s: When the backup was taken, or 0 if neither its name nor its metadata gives the time.
+        good: Whether the backup has metadata and its file has the recorded size.
+        file: The name of the backup's file.
+        metadata_error: Why the metadata file cannot be read, if it exists but is invalid.
+    """
 
     name: str
     taken_at_s: float
@@ -105,21 +116,21 @@ class StoredBackup:
 
     @property
     def fault(self) -> str:
-        """Why the backup is not good; empty if it is."""
+        """Why the backup is not good, or an empty string if it is good."""
         if self.good:
             return ""
         if self.facts:
-            return f"it has {self.size_bytes:,} bytes, and was stored with {self.facts.file.size_bytes:,}"
-        return f"its facts file is {self.unreadable or 'missing'}"
+            return f"it has {self.size_bytes:,} bytes, but was stored with {self.facts.file.size_bytes:,}"
+        return f"its metadata file is {self.unreadable or 'missing'}"
 
 
-def facts_text(facts: BackupMetadata | ScheduledFacts) -> str:
-    """The content of a backup's facts file."""
-    return canonical_json(facts) + "\n"
+def facts_text(metadata: BackupMetadata | ScheduledFacts) -> str:
+    """Return the content of a backup's metadata file."""
+    return canonical_json(metadata) + "\n"
 
 
 def read_facts(text: bytes) -> BackupMetadata | ScheduledFacts:
-    """Parse a facts file of either kind. Raises FormatError."""
+    """Parse the metadata file of a backup that `backup` or a schedule has taken. Raises FormatError."""
     if model_weight(text) > WEIGHT_MAX:
         raise FormatError("too large")
     document = load_stored(text, newest=1)
@@ -130,49 +141,51 @@ def read_facts(text: bytes) -> BackupMetadata | ScheduledFacts:
 
 
 def name_in(path: str) -> str:
-    """The path without the endings of a backup's file; empty if the file is no backup."""
-    found = _FILE.fullmatch(path)
-    return found["name"] if found else ""
+    """Return the path without its backup suffixes, or an empty string if it is not the path of a backup."""
+    match = _BACKUP_FILE.fullmatch(path)
+    return match["name"] if match else ""
 
 
 def beside(path: str) -> str:
-    """The path of the facts file of the backup at that path; empty if the name is not a backup's."""
+    """Return the path of a backup's metadata file, or an empty string if ``path`` is not the path of a backup."""
     name = name_in(path)
     return f"{name}{FACTS_ENDING}" if name else ""
 
 
 def files_of(file: str) -> tuple[str, ...]:
-    """The names of all files of the backup in that file: itself, its facts, and the masters' files."""
+    """Return the names of all files that belong to a backup: the snapshot, its metadata and its secrets archive."""
     return file, beside(file), f"{name_in(file)}{SECRETS_ENDING}"
 
 
-def kept(file: str, size_bytes: int, facts: bytes) -> StoredBackup:
-    """The backup in that file, with the text of its facts file."""
-    found, unreadable, name = None, "", name_in(file)
+def kept(file: str, size_bytes: int, metadata_text: bytes) -> StoredBackup:
+    """Describe a stored backup from its file name, its size and the content of its metadata file."""
+    metadata, metadata_error, name = None, "", name_in(file)
     try:
-        found = read_facts(facts) if facts.strip() else None
+        metadata = read_facts(metadata_text) if metadata_text.strip() else None
     except FormatError as error:
-        unreadable = printable(str(error))
-    moment = _moment(name[-len("20261123t030000z") :]) or (_moment(found.taken_at_utc) if found else None)
-    good = found is not None and found.file.size_bytes == size_bytes
-    return StoredBackup(name, moment or 0.0, good, file, size_bytes, found, unreadable)
+        metadata_error = printable(str(error))
+    taken_at_s = _timestamp(name[-len("20261123t030000z") :]) or (
+        _timestamp(metadata.taken_at_utc) if metadata else None
+    )
+    good = metadata is not None and metadata.file.size_bytes == size_bytes
+    return StoredBackup(name, taken_at_s or 0.0, good, file, size_bytes, metadata, metadata_error)
 
 
 def belongs(file: str, cluster: str) -> bool:
-    """Whether a file is a backup of this cluster, by its name; without a cluster, whether it is a backup at all."""
+    """Return whether the file is named like a backup of this cluster, or of any cluster if ``cluster`` is empty."""
     name = name_in(file)
     if not cluster:
         return bool(name)
-    return name.startswith(f"{cluster}-") and _moment(name.removeprefix(f"{cluster}-")) is not None
+    return name.startswith(f"{cluster}-") and _timestamp(name.removeprefix(f"{cluster}-")) is not None
 
 
 def name_of(cluster: str, at_utc: str) -> str:
-    """The name of a backup, for example `prod-1-20261123t030000z`. Names sort by time."""
+    """Return the name for a new backup, such as `prod-1-20261123t030000z`. These names sort by time."""
     return f"{cluster}-{at_utc.replace('-', '').replace(':', '').lower()}"
 
 
-def _moment(text: str) -> float | None:
-    """A time as in a backup's name or in its facts, in seconds since 1970; None if it is none."""
+def _timestamp(text: str) -> float | None:
+    """Convert a time from a backup's name or metadata to seconds since 1970, or to None if it is invalid."""
     try:
         compact = text.replace("-", "").replace(":", "").lower()
         return datetime.strptime(f"{compact}+0000", "%Y%m%dt%H%M%Sz%z").timestamp()
@@ -180,112 +193,140 @@ def _moment(text: str) -> float | None:
         return None
 
 
-def lone_snapshot(found: Iterable[StoredBackup]) -> StoredBackup | None:
-    """The snapshot of a folder that has no other, if nobody has recorded anything about it: OpenShift's backups are
-    such folders. A file with a name of ours and without facts is an incomplete backup."""
-    match tuple(found):
+def lone_snapshot(backups: Iterable[StoredBackup]) -> StoredBackup | None:
+    """Return the only snapshot in a directory if it has neither metadata nor a time in its name, and otherwise None.
+
+    OpenShift's backups are such directories. A file that is named like our backups but has no metadata does not
+    qualify, because it is an incomplete backup.
+    """
+    match tuple(backups):
         case (StoredBackup(facts=None, taken_at_s=0.0) as lone,):
             return lone
     return None
 
 
 def newest_of(
-    found: Iterable[StoredBackup], cluster: str, place: str, following: NextStep, now_s: float
+    backups: Iterable[StoredBackup], cluster: str, location: str, list_command: NextStep, now_s: float
 ) -> StoredBackup:
-    """The newest good backup of this cluster. Raises UsageError if there is none, or if two clusters have that name:
-    ``following`` is the command that lists them. Raises RefusedError if one is dated in the future: either clock may
-    be the wrong one, so nobody knows which backup is the newest. The same holds if a newer one's facts are unreadable.
+    """Return the newest good backup of a cluster.
+
+    ``list_command`` lists the backups, and is suggested in every error.
+
+    Raises UsageError if there is no good backup, or if two different clusters with this name have backups here. Raises
+    RefusedError if it is unclear which backup is the newest. That is the case if a newer backup has unreadable
+    metadata, or if a backup is dated in the future, because either clock may be the wrong one.
     """
-    found = tuple(found)
-    good = [it for it in found if it.good and it.facts and it.facts.cluster == cluster]
-    newest = max(good, key=lambda it: it.taken_at_s, default=None)
-    faulty = passed_over(found, newest)
+    backups = tuple(backups)
+    good = [backup for backup in backups if backup.good and backup.facts and backup.facts.cluster == cluster]
+    newest = max(good, key=lambda backup: backup.taken_at_s, default=None)
+    faulty = passed_over(backups, newest)
     if newest is None:
         reasons = "".join(f"; {backup.file}: {backup.fault}" for backup in faulty[:3])
-        raise UsageError(f"no good backup of {cluster} in {place}{reasons}", following)
+        raise UsageError(f"no good backup of {cluster} in {location}{reasons}", list_command)
     if unreadable := next((backup for backup in faulty if backup.unreadable), None):
         raise RefusedError(
-            f"{unreadable.file} in {place} is newer than {newest.file}, but {unreadable.fault}; "
+            f"{unreadable.file} in {location} is newer than {newest.file}, but {unreadable.fault}; "
             "name the file that you want",
-            following,
+            list_command,
         )
     if newest.taken_at_s > now_s + AHEAD_S:
         raise RefusedError(
-            f"{newest.file} in {place} is dated in the future: set this machine's clock, or move that backup away",
-            following,
+            f"{newest.file} in {location} is dated in the future: set this machine's clock, or move that backup away",
+            list_command,
         )
-    if other := next((it for it in good if _differ(it.facts, newest.facts)), None):
+    if other := next((backup for backup in good if _from_different_clusters(backup.facts, newest.facts)), None):
         raise UsageError(
-            f"two clusters that are named {cluster} have backups in {place}: {newest.name} and {other.name}; "
-            "name the file",
-            following,
+            f"two clusters named {cluster} have backups in {location}: {newest.name} and {other.name}; name the file",
+            list_command,
         )
     return newest
 
 
 def passed_over(backups: Iterable[StoredBackup], chosen: StoredBackup | None) -> tuple[StoredBackup, ...]:
-    """Return the backups that are not good and not older than the chosen one, the newest first."""
+    """Return the faulty backups that are at least as new as the chosen one, newest first."""
     since_s = chosen.taken_at_s if chosen else 0
     faulty = (backup for backup in backups if not backup.good and backup.taken_at_s >= since_s)
     return tuple(sorted(faulty, key=lambda backup: backup.taken_at_s, reverse=True))
 
 
-def _differ(one: BackupMetadata | ScheduledFacts | None, other: BackupMetadata | ScheduledFacts | None) -> bool:
-    """Whether two backups are certainly of different clusters. The namespace kube-system is never replaced; keys and
-    certificates may be, but not all at once."""
+def _from_different_clusters(
+    one: BackupMetadata | ScheduledFacts | None, other: BackupMetadata | ScheduledFacts | None
+) -> bool:
+    """Return whether two backups are certainly from different clusters.
+
+    The UID of the kube-system namespace never changes. If a UID is unknown, the shared files decide: keys and
+    certificates may be replaced, but not all at once.
+    """
     uids = {
-        it.snapshot.kube_system_uid if isinstance(it, BackupMetadata) else it.kube_system_uid
-        for it in (one, other)
-        if it
+        metadata.snapshot.kube_system_uid if isinstance(metadata, BackupMetadata) else metadata.kube_system_uid
+        for metadata in (one, other)
+        if metadata
     }
     if all(uids):
         return len(uids) > 1
-    files = [set(it.shared_files.values()) for it in (one, other) if it and it.shared_files]
+    files = [set(metadata.shared_files.values()) for metadata in (one, other) if metadata and metadata.shared_files]
     return len(files) == 2 and not files[0] & files[1]
 
 
-def to_remove(found: Iterable[StoredBackup], *, most: int | None, days: float | None, now_s: float) -> tuple[str, ...]:
-    """The names of the backups to remove: beyond ``most``, or older than ``days``.
+def to_remove(
+    backups: Iterable[StoredBackup], *, most: int | None, days: float | None, now_s: float
+) -> tuple[str, ...]:
+    """Return the names of the backups that exceed ``max_count`` or are older than ``max_age_days``.
 
-    The newest good backup always stays. Backups that are not good are not counted and stay, too: an operator should
-    look at them. So do those of another cluster than the newest: etcd may have begun an empty one on an empty disk.
-    What is older than a break of 100 days is never too old: if the clock is a year ahead, all look old.
-    What is dated in the future is not counted and stays: it would take the place of the backup that was just taken.
+    These backups are never removed:
+
+    - The newest good backup.
+    - Backups that are not good, because an operator should inspect them. They are not counted.
+    - Backups of another cluster than the newest backup's, because etcd may have started a new, empty cluster on an
+      empty disk. They are not counted.
+    - Backups that are dated in the future. They are not counted, because they would displace the backup that was just
+      taken.
+
+    Backups from before a gap of more than 100 days are not removed for their age, because all backups look old if the
+    clock jumps a year ahead.
     """
     good = sorted(
-        (it for it in found if it.good and it.taken_at_s <= now_s), key=lambda it: it.taken_at_s, reverse=True
+        (backup for backup in backups if backup.good and backup.taken_at_s <= now_s),
+        key=lambda backup: backup.taken_at_s,
+        reverse=True,
     )
-    good = [it for it in good if not _differ(it.facts, good[0].facts)]
+    good = [backup for backup in good if not _from_different_clusters(backup.facts, good[0].facts)]
     too_many = good[most:] if most is not None else []
     gaps_s = (newer.taken_at_s - older.taken_at_s for newer, older in pairwise(good))
-    since_break = good[: next((at for at, gap_s in enumerate(gaps_s, 1) if gap_s > _BREAK_S), None)]
-    too_old = [it for it in since_break if days is not None and now_s - it.taken_at_s > days * _SECONDS_OF_A_DAY]
-    gone = {it.name for it in (*too_many, *too_old)} - {it.name for it in good[:1]}
-    return tuple(sorted(gone))
+    since_gap = good[: next((index for index, gap_s in enumerate(gaps_s, 1) if gap_s > _MAX_GAP_S), None)]
+    too_old = [backup for backup in since_gap if days is not None and now_s - backup.taken_at_s > days * _DAY_S]
+    names = {backup.name for backup in (*too_many, *too_old)} - {backup.name for backup in good[:1]}
+    return tuple(sorted(names))
 
 
-def members_to_ask(views: Mapping[str, HostFacts]) -> tuple[HostFacts, ...]:
-    """The masters whose members have a quorum, the highest revision first; without a quorum all that answer, because
-    etcd sends a snapshot without one, too."""
-    answering = [view for view in views.values() if view.member.config and view.member.live]
-    well = [view for view in answering if view.member.has_quorum] or answering
-    return tuple(sorted(well, key=lambda view: view.member.revision, reverse=True))
+def members_to_ask(facts_by_host: Mapping[str, HostFacts]) -> tuple[HostFacts, ...]:
+    """Return the masters from which a backup can be taken, highest revision first.
+
+    These are the masters whose members have a quorum. If none has, they are all masters whose members respond, because
+    etcd also serves a snapshot without a quorum.
+    """
+    responding = [facts for facts in facts_by_host.values() if facts.member.config and facts.member.live]
+    candidates = [facts for facts in responding if facts.member.has_quorum] or responding
+    return tuple(sorted(candidates, key=lambda facts: facts.member.revision, reverse=True))
 
 
 def describe_backup(
-    cluster: str, at_utc: str, view: HostFacts, snapshot: SnapshotFacts, cluster_id: str = ""
+    cluster: str, at_utc: str, facts: HostFacts, snapshot: SnapshotFacts, cluster_id: str = ""
 ) -> BackupMetadata:
-    """The facts of a backup of this master's member. ``cluster_id`` is needed only if the member does not answer."""
-    assert view.member.config is not None
+    """Build the metadata for a backup of this master's member.
+
+    ``cluster_id`` is needed only if the member does not respond.
+    """
+    assert facts.member.config is not None
     return BackupMetadata(
         cluster=cluster,
         taken_at_utc=at_utc,
-        host=view.host,
-        member=view.member.config.member,
-        etcd_version=view.member.version,
-        cluster_id=view.member.cluster_id or cluster_id,
+        host=facts.host,
+        member=facts.member.config.member,
+        etcd_version=facts.member.version,
+        cluster_id=facts.member.cluster_id or cluster_id,
         snapshot=snapshot,
-        shared_files=dict(view.member.trust.files),
-        encryption_keys=view.member.trust.encryption_keys or (),
-        has_quorum=view.member.has_quorum,
+        shared_files=dict(facts.member.trust.files),
+        encryption_keys=facts.member.trust.encryption_keys or (),
+        has_quorum=facts.member.has_quorum,
     )

@@ -1,4 +1,4 @@
-"""The checksum file beside a snapshot, as `sha256sum`, `shasum`, BSD's `sha256` or OpenSSL write it."""
+"""Read the checksum file next to a snapshot, in the formats of `sha256sum`, `shasum`, BSD's `sha256` and OpenSSL."""
 
 from __future__ import annotations
 
@@ -7,18 +7,18 @@ import re
 CHECKSUM_ENDING = ".sha256"
 MOST_CHECKSUM_BYTES = 1 << 20
 _SUM = r"(?P<sum>[0-9a-f]{64})"
-_LINES = (
+_LINE_FORMATS = (
     re.compile(rf"\\?{_SUM}(?:\s+\*?(?P<path>.*))?", re.IGNORECASE),
     re.compile(rf"\\?SHA(?:2-)?256 ?\((?P<path>.*)\) ?= ?{_SUM}", re.IGNORECASE),
 )
 
 
 def recorded_sums(text: str, name: str) -> frozenset[str]:
-    """Return the sums that a checksum file records for the file ``name``.
+    """Return the checksums that a checksum file records for the file ``name``.
 
-    A single sum counts whatever file it names, because both files may have been renamed.
+    If there is only one checksum, it applies regardless of its file name, because both files may have been renamed.
     """
-    entries = [match for line in text.splitlines() for form in _LINES if (match := form.fullmatch(line.strip()))]
+    entries = [match for line in text.splitlines() for form in _LINE_FORMATS if (match := form.fullmatch(line.strip()))]
     if len(entries) > 1:
         entries = [entry for entry in entries if re.split(r"[/\\]", entry["path"] or "")[-1] == name]
     return frozenset(entry["sum"].lower() for entry in entries)

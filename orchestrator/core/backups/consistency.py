@@ -1,4 +1,4 @@
-"""Compares the contents of snapshots that were taken from all masters. Pure."""
+"""Compare the contents of snapshots that were taken from all masters."""
 
 from __future__ import annotations
 
@@ -11,8 +11,12 @@ from orchestrator.etcd.snapshot import SnapshotFacts
 
 @dataclass(frozen=True, slots=True)
 class Common:
-    """What the files are compared at: a revision that every file has reached and no file has compacted, and the newest
-    compaction of any file, which is assumed done in all of them."""
+    """The point in etcd's history at which the snapshots are compared.
+
+    Attributes:
+        revision: A revision that every snapshot has reached and none has compacted.
+        compacted_revision: The newest compaction in any snapshot. All snapshots are hashed as if it had been applied.
+    """
 
     revision: int
     compacted_revision: int
@@ -20,7 +24,10 @@ class Common:
 
 @dataclass(frozen=True, slots=True)
 class Content:
-    """One master's snapshot. ``hash_kv`` is computed at the common revision; None if there is no such revision."""
+    """The cluster id and the hash of one master's snapshot.
+
+    ``hash_kv`` is computed at the common revision. It is None if the snapshots have no revision in common.
+    """
 
     host: str
     cluster_id: str
@@ -29,9 +36,14 @@ class Content:
 
 @dataclass(frozen=True, slots=True)
 class SameContent:
-    """The result of the comparison. ``equal`` is the largest group of masters that agree, ``differing`` has the other
-    masters with their difference, ``missing`` the masters without a snapshot. ``revision`` is None if the contents
-    could not be compared."""
+    """The result of comparing the masters' snapshots.
+
+    Attributes:
+        revision: The revision at which they were compared, or None if their contents could not be compared.
+        equal: The largest group of masters whose snapshots agree.
+        differing: How each other master's snapshot differs.
+        missing: The masters that provided no snapshot.
+    """
 
     revision: int | None
     equal: tuple[str, ...]
@@ -40,46 +52,50 @@ class SameContent:
 
     @property
     def is_proven(self) -> bool:
+        """Whether every master provided a snapshot and all snapshots have the same content."""
         return self.revision is not None and not self.differing and not self.missing
 
     @property
     def words(self) -> str:
-        """What was compared, and the result."""
+        """A sentence that says what was compared and with what result."""
         if self.revision is None:
             compared = "cluster ids only: one was compacted past the last revision of another"
         else:
             compared = f"cluster id and HashKV at revision {self.revision}, computed from the files"
         verdict = [f"equal on {join_names(self.equal)}"] if len(self.equal) > 1 else []
-        verdict += [f"{host} differs: {how}" for host, how in self.differing.items()]
+        verdict += [f"{host} differs: {difference}" for host, difference in self.differing.items()]
         verdict += [f"no snapshot from {join_names(self.missing)}"] if self.missing else []
         return f"{compared}: {'; '.join(verdict) or 'nothing to compare with'}"
 
 
 def common_of(snapshots: Sequence[SnapshotFacts]) -> Common | None:
-    """What to compare the files at; None if there is no revision that all files still have."""
-    revision = min(it.revision for it in snapshots)
-    compacted = max(it.compacted_revision for it in snapshots)
+    """Return the point at which to compare the snapshots, or None if they have no revision in common."""
+    revision = min(snapshot.revision for snapshot in snapshots)
+    compacted = max(snapshot.compacted_revision for snapshot in snapshots)
     return Common(revision, compacted) if compacted <= revision else None
 
 
 def compare(contents: Sequence[Content], common: Common | None, masters: Sequence[str]) -> SameContent:
-    """Compare the contents. They are in the order of trust: of two groups of equal size, the first is right.
-    ``masters`` names all masters."""
+    """Compare the masters' snapshots. ``masters`` names all masters, including those without a snapshot.
+
+    ``contents`` must be ordered with the most trusted master first. If two groups of agreeing masters have the same
+    size, the first group is taken to be correct.
+    """
     groups: dict[tuple[str, int | None], list[str]] = {}
-    for it in contents:
-        groups.setdefault((it.cluster_id, it.hash_kv), []).append(it.host)
-    right = max(groups, key=lambda key: len(groups[key]))
-    differing = {
-        it.host: f"cluster id {it.cluster_id}, not {right[0]}"
-        if it.cluster_id != right[0]
-        else f"HashKV {it.hash_kv}, not {right[1]}"
-        for it in contents
-        if (it.cluster_id, it.hash_kv) != right
-    }
-    given = {it.host for it in contents}
+    for content in contents:
+        groups.setdefault((content.cluster_id, content.hash_kv), []).append(content.host)
+    majority = max(groups, key=lambda key: len(groups[key]))
+    cluster_id, hash_kv = majority
+    differing = {}
+    for content in contents:
+        if content.cluster_id != cluster_id:
+            differing[content.host] = f"cluster id {content.cluster_id}, not {cluster_id}"
+        elif content.hash_kv != hash_kv:
+            differing[content.host] = f"HashKV {content.hash_kv}, not {hash_kv}"
+    present = {content.host for content in contents}
     return SameContent(
         revision=common.revision if common else None,
-        equal=tuple(host for host in masters if host in groups[right]),
+        equal=tuple(host for host in masters if host in groups[majority]),
         differing=differing,
-        missing=tuple(host for host in masters if host not in given),
+        missing=tuple(host for host in masters if host not in present),
     )

@@ -1,4 +1,4 @@
-"""What differs between an archive of the masters' files and the masters themselves. Pure."""
+"""Compare an archive of the masters' files with the files that are on the masters."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ _KINDS = {
 
 
 class FileState(StrEnum):
-    """How a path of the archive is on its master."""
+    """The state of an archived path on its master."""
 
     MISSING = "missing"
     DIFFERENT = "different"
@@ -29,8 +29,14 @@ class FileState(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Found:
-    """A path on a host. ``owners`` are its user and group, each by name and by number. ``content`` is the sha256 of a
-    file, and the target of a link."""
+    """A path that exists on a host.
+
+    Attributes:
+        kind: The type of the path, or None if an archive cannot contain that type.
+        owners: The user and the group, each as a set of its name and its numeric id.
+        label: The SELinux label.
+        content: The sha256 of a file, or the target of a link.
+    """
 
     kind: Kind | None
     mode: int
@@ -41,7 +47,12 @@ class Found:
 
 @dataclass(frozen=True, slots=True)
 class HostState:
-    """What a host says of the archive's paths: those that exist, and the users and groups that it lacks."""
+    """What a host reports about the archive's paths.
+
+    Attributes:
+        existing: The archived paths that exist on the host.
+        missing_owners: The archive's users and groups that do not exist on the host.
+    """
 
     found: Mapping[str, Found]
     lacks: tuple[str, ...] = ()
@@ -49,76 +60,89 @@ class HostState:
 
 def parse_state(text: str) -> HostState:
     """Parse the output of `observe/files.sh`. A line that cannot be read counts as a missing path."""
-    found, lacks = dict[str, Found](), list[str]()
+    existing, missing_owners = dict[str, Found](), list[str]()
     for line in text.splitlines():
         match line.split("\t"):
-            case ["user" | "group" as what, name]:
-                lacks.append(f"{what} {printable(name)}")
-            case [kind, owner, label, content, path] if len(words := owner.split(" ")) == 5:
-                mode, user, uid, group, gid = words
+            case ["user" | "group" as owner_kind, name]:
+                missing_owners.append(f"{owner_kind} {printable(name)}")
+            case [kind, owner, label, content, path] if len(fields := owner.split(" ")) == 5:
+                mode, user, uid, group, gid = fields
                 owners = frozenset((user, uid)), frozenset((group, gid))
                 bits = int(mode, 8) if mode.isdecimal() and not set(mode) & set("89") else -1
-                found[path] = Found(_KINDS.get(kind), bits, owners, label, content)
-    return HostState(found, tuple(lacks))
+                existing[path] = Found(_KINDS.get(kind), bits, owners, label, content)
+    return HostState(existing, tuple(missing_owners))
 
 
 def compare(files: Sequence[HostFile], state: HostState) -> dict[str, FileState]:
-    """The state of each path. A folder only has to exist: others may have files there."""
-    return {file.path: _state(file, state.found.get(file.path)) for file in files}
+    """Return the state of each archived path on a host.
+
+    A directory only has to exist; its content is not compared, because other software may keep files there.
+    """
+    return {file.path: _file_state(file, state.found.get(file.path)) for file in files}
 
 
-def _state(file: HostFile, found: Found | None) -> FileState:
-    if found is None:
+def _file_state(file: HostFile, existing: Found | None) -> FileState:
+    if existing is None:
         return FileState.MISSING
     if file.kind is Kind.FOLDER:
-        return FileState.SAME if found.kind is Kind.FOLDER else FileState.DIFFERENT
+        return FileState.SAME if existing.kind is Kind.FOLDER else FileState.DIFFERENT
     owners = file.user or str(file.uid), file.group or str(file.gid)
     content = file.target if file.kind is Kind.LINK else sha256(file.content).hexdigest()
     is_same = (
-        found.kind is file.kind
-        and (file.kind is Kind.LINK or found.mode == file.mode)
-        and all(owner in names for owner, names in zip(owners, found.owners, strict=True))
-        and (not file.label or found.label in ("", "?", file.label))
-        and found.content == content
+        existing.kind is file.kind
+        and (file.kind is Kind.LINK or existing.mode == file.mode)
+        and all(owner in names for owner, names in zip(owners, existing.owners, strict=True))
+        and (not file.label or existing.label in ("", "?", file.label))
+        and existing.content == content
     )
     return FileState.SAME if is_same else FileState.DIFFERENT
 
 
-def foreign_file(about: About, state: HostState) -> str:
-    """A file that shows that a host belongs to another cluster; empty if none does. All masters of a cluster share
-    authorities and keys, and not all of them are replaced at once."""
-    here = {path: state.found[path].content for path in about.shared_files if path in state.found}
-    if not here or set(here.values()) & set(about.shared_files.values()):
+def foreign_file(metadata: About, state: HostState) -> str:
+    """Return the path of a file that shows that the host belongs to another cluster, or an empty string.
+
+    All masters of a cluster share their CAs and keys, and these are never all replaced at once. A host therefore
+    belongs to another cluster if it has such files and none of them matches the archive.
+    """
+    on_host = {path: state.found[path].content for path in metadata.shared_files if path in state.found}
+    if not on_host or set(on_host.values()) & set(metadata.shared_files.values()):
         return ""
-    return min(here)
+    return min(on_host)
 
 
 def in_the_way(files: Sequence[HostFile], state: HostState) -> str:
-    """A file or link where the archive has a folder; empty if there is none."""
-    folders = (file.path for file in files if file.kind is Kind.FOLDER and file.path in state.found)
-    return next((path for path in folders if state.found[path].kind is not Kind.FOLDER), "")
+    """Return a path that is a directory in the archive but not on the host, or an empty string if there is none."""
+    directories = (file.path for file in files if file.kind is Kind.FOLDER and file.path in state.found)
+    return next((path for path in directories if state.found[path].kind is not Kind.FOLDER), "")
 
 
-def change_rows(states: Mapping[str, Mapping[str, FileState]], without: Sequence[str]) -> Iterator[tuple[str, ...]]:
-    """The difference as a table: each path with its masters; of equal paths only the number. ``without`` are masters
-    that the archive does not have."""
+def change_rows(
+    states: Mapping[str, Mapping[str, FileState]], not_archived: Sequence[str]
+) -> Iterator[tuple[str, ...]]:
+    """Yield a table of the missing and different paths with their masters. Unchanged paths are only counted.
+
+    ``not_archived`` lists the masters that are not in the archive.
+    """
     yield "STATE", "PATH", "MASTERS"
-    paths = sorted({path for of_host in states.values() for path in of_host})
+    paths = sorted({path for host_states in states.values() for path in host_states})
     for state in (FileState.MISSING, FileState.DIFFERENT):
         for path in paths:
-            if hosts := [host for host, of_host in states.items() if of_host.get(path) is state]:
+            if hosts := [host for host, host_states in states.items() if host_states.get(path) is state]:
                 yield state, path, join_names(hosts)
-    for host, of_host in states.items():
-        if equal := list(of_host.values()).count(FileState.SAME):
+    for host, host_states in states.items():
+        if equal := list(host_states.values()).count(FileState.SAME):
             yield FileState.SAME, pluralize(equal, "path"), host
-    yield from (("unknown", "not in the archive", host) for host in without)
+    yield from (("unknown", "not in the archive", host) for host in not_archived)
 
 
 def changed(states: Mapping[str, FileState]) -> tuple[str, ...]:
-    """The paths to write, folders before what is in them."""
+    """Return the paths that must be written, each directory before its content."""
     return tuple(sorted(path for path, state in states.items() if state is not FileState.SAME))
 
 
 def folder_of(address: str) -> str:
-    """The folder of an archive, as `--snapshot` names it: the newest backup there is the one beside it."""
+    """Return the directory of an archive, as a value for `--snapshot`.
+
+    That value selects the newest backup in the directory, which is the one that belongs to the archive.
+    """
     return f"{posixpath.dirname(address)}/"

@@ -1,4 +1,4 @@
-"""The archive with the masters' configuration, certificates and keys: its name, and what may be in it. Pure."""
+"""The archive of the masters' configuration, certificates and keys: its entries, its metadata, and its validation."""
 
 from __future__ import annotations
 
@@ -12,12 +12,14 @@ from orchestrator.core.text import printable
 from orchestrator.frozen import Frozen
 
 ABOUT = "archive.json"
-"""The name of the archive's first file."""
+"""The name of the archive's first file, which holds its metadata."""
 BYTES_MAX = 32 << 20
-"""One master's files: a hundred times those of a large cluster."""
+"""The size limit for one master's files. It is a hundred times their size in a large cluster."""
 
 
 class Kind(StrEnum):
+    """The types of entry that an archive can contain."""
+
     FILE = "file"
     FOLDER = "folder"
     LINK = "link"
@@ -25,8 +27,14 @@ class Kind(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class HostFile:
-    """A file, folder or link of a host. ``user`` and ``group`` are names, or empty if only their numbers are known;
-    ``label`` is SELinux's, or empty; ``target`` is a link's."""
+    """A file, directory or symbolic link from a host.
+
+    Attributes:
+        user: The owner's name. It is empty if only the numeric id is known.
+        group: The group's name. It is empty if only the numeric id is known.
+        label: The SELinux label, if any.
+        target: The target, if this is a link.
+    """
 
     path: str
     kind: Kind
@@ -42,8 +50,12 @@ class HostFile:
 
 
 class About(Frozen):
-    """What an archive says of itself. ``folders`` are the files and folders that were asked for, by host.
-    ``shared_files`` has the sha256 by path of files that all masters share: they tell one cluster from another."""
+    """The metadata of an archive.
+
+    Attributes:
+        folders: The files and directories that were requested, by host.
+        shared_files: The sha256 of each file that all masters share, by path. These hashes identify the cluster.
+    """
 
     format: int = 1
     cluster: str
@@ -54,8 +66,13 @@ class About(Frozen):
 
 @dataclass(frozen=True, slots=True)
 class Archived:
-    """An archive that was stored: its address and size, the number of files by master, and the masters that are not in
-    it, with the reason."""
+    """An archive that was stored.
+
+    Attributes:
+        path: The archive's address.
+        files: The number of archived files, by master.
+        failed: The masters that are not in the archive, each with the reason.
+    """
 
     path: str
     size_bytes: int
@@ -63,31 +80,34 @@ class Archived:
     failed: Mapping[str, str]
 
 
-def about(cluster: str, at_utc: str, views: Iterable[HostFacts], asked: Mapping[str, tuple[str, ...]]) -> About:
-    """The description of an archive of these hosts."""
-    shared = {path: sum_ for view in views for path, sum_ in view.member.trust.files.items()}
-    return About(cluster=cluster, taken_at_utc=at_utc, folders=dict(asked), shared_files=shared)
+def about(cluster: str, at_utc: str, hosts: Iterable[HostFacts], requested: Mapping[str, tuple[str, ...]]) -> About:
+    """Build the metadata for an archive of these hosts. ``requested`` lists the paths to archive, by host."""
+    shared = {path: digest for facts in hosts for path, digest in facts.member.trust.files.items()}
+    return About(cluster=cluster, taken_at_utc=at_utc, folders=dict(requested), shared_files=shared)
 
 
-def faults(files: Sequence[HostFile], folders: Sequence[str]) -> Iterator[str]:
-    """Why these files of a host cannot be kept or written: a path or a link leads out of what was asked for."""
+def faults(files: Sequence[HostFile], roots: Sequence[str]) -> Iterator[str]:
+    """Yield the reasons why a host's files are unsafe to archive or to write back.
+
+    Every path must be unique and normalized, and no path or link may lead outside the requested paths in ``roots``.
+    """
     kinds = {file.path: file.kind for file in files}
     if len(kinds) < len(files):
         yield "a path occurs twice"
     for file in files:
         if printable(file.path) != file.path or posixpath.normpath(file.path) != file.path:
             yield f"invalid path {file.path!r}"
-        elif not _is_within(file.path, folders):
-            yield f"{file.path} is outside of what was asked for"
+        elif not _is_within(file.path, roots):
+            yield f"{file.path} is outside the requested paths"
         elif kinds.get(posixpath.dirname(file.path), Kind.FOLDER) is not Kind.FOLDER:
             yield f"{file.path} is below a file or link"
-        elif file.kind is Kind.LINK and not _is_within(_target(file), folders):
+        elif file.kind is Kind.LINK and not _is_within(_link_target(file), roots):
             yield f"{file.path} is a link to {printable(file.target)}, which is not part of the archive"
 
 
-def _target(link: HostFile) -> str:
+def _link_target(link: HostFile) -> str:
     return posixpath.normpath(posixpath.join(posixpath.dirname(link.path), link.target))
 
 
-def _is_within(path: str, folders: Iterable[str]) -> bool:
-    return any(path == folder or path.startswith(f"{folder}/") for folder in folders)
+def _is_within(path: str, roots: Iterable[str]) -> bool:
+    return any(path == root or path.startswith(f"{root}/") for root in roots)

@@ -1,4 +1,4 @@
-"""The location of a snapshot, as the operator writes it: on this laptop, on a master, on SFTP or in an object store."""
+"""Parse the location of a snapshot: a path on this laptop, on a master, on an SFTP server or in an object store."""
 
 from __future__ import annotations
 
@@ -23,12 +23,13 @@ class Local:
         return self.path
 
     def child(self, name: str) -> Local:
+        """Return the location of ``name`` in this directory."""
         return Local(posixpath.join(self.path, name))
 
 
 @dataclass(frozen=True, slots=True)
 class OnHost:
-    """A file on a host of the inventory. A plan that uses it copies it from that host."""
+    """A path on a host of the inventory. A plan that uses this file copies it from that host."""
 
     host: str
     path: str
@@ -37,12 +38,16 @@ class OnHost:
         return f"{self.host}:{self.path}"
 
     def child(self, name: str) -> OnHost:
+        """Return the location of ``name`` in this directory."""
         return OnHost(self.host, posixpath.join(self.path, name))
 
 
 @dataclass(frozen=True, slots=True)
 class Sftp:
-    """A path on an SFTP server. ``login`` is `[USER@]HOST[:PORT]`; a path `~/…` is in the user's home folder."""
+    """A path on an SFTP server.
+
+    ``login`` has the form `[USER@]HOST[:PORT]`. A path that starts with `~/` is in the user's home directory.
+    """
 
     login: str
     path: str
@@ -51,12 +56,13 @@ class Sftp:
         return f"sftp://{self.login}/{self.path.removeprefix('/')}"
 
     def child(self, name: str) -> Sftp:
+        """Return the location of ``name`` in this directory."""
         return Sftp(self.login, posixpath.join(self.path, name))
 
 
 @dataclass(frozen=True, slots=True)
 class Objects:
-    """An object in a bucket (Azure: a container), or the prefix of several. ``key`` does not begin with `/`."""
+    """An object, or a prefix of objects, in a bucket or an Azure container. ``key`` does not start with `/`."""
 
     scheme: str
     bucket: str
@@ -66,6 +72,7 @@ class Objects:
         return f"{self.scheme}://{self.bucket}/{self.key}"
 
     def child(self, name: str) -> Objects:
+        """Return the location of ``name`` under this prefix."""
         return Objects(self.scheme, self.bucket, posixpath.join(self.key, name))
 
 
@@ -75,14 +82,14 @@ Location = Destination | OnHost
 
 @dataclass(frozen=True, slots=True)
 class Folder:
-    """A folder with backups. The newest good one of the cluster is meant."""
+    """A request for the cluster's newest good backup in a directory."""
 
     place: Location
 
 
 @dataclass(frozen=True, slots=True)
 class Latest:
-    """The newest backup of the masters' own schedules."""
+    """A request for the newest scheduled backup on the masters."""
 
 
 LATEST = "latest"
@@ -91,42 +98,46 @@ IDENTITY = "ORCHESTRATOR_IDENTITY_FILE"
 
 
 def parse_snapshot(text: str) -> Location | Folder | Latest:
-    """Parse what `--snapshot` names: a file, a folder of backups (`…/`), or `latest`. Raises UsageError."""
+    """Parse the value of `--snapshot`: a file, a directory of backups (`…/`), or `latest`. Raises UsageError."""
     if text == LATEST:
         return Latest()
     return Folder(parse_location(text)) if text.endswith("/") else parse_location(text)
 
 
 def parse_location(text: str) -> Location:
-    """Parse a location. Raises UsageError. A local file whose name looks like another location is written `./NAME`."""
-    scheme, mark, rest = text.partition("://")
-    if not mark:
+    """Parse a location. Raises UsageError.
+
+    A local file whose name looks like a remote location must be written as `./NAME`.
+    """
+    scheme, separator, rest = text.partition("://")
+    if not separator:
         on_host = _ON_HOST.fullmatch(text)
         return OnHost(on_host["host"], on_host["path"]) if on_host else Local(text)
-    where, _, path = rest.partition("/")
+    authority, _, path = rest.partition("/")
     if scheme not in ("sftp", *SCHEMES):
         raise UsageError(f"unsupported scheme {scheme}:// (expected sftp://, {listed_schemes()}, or a path)")
-    user, at, _ = where.rpartition("@")
-    if ":" in user or (at and scheme != "sftp"):  # not repeated: it may hold a secret
+    user, at, _ = authority.rpartition("@")
+    if ":" in user or (at and scheme != "sftp"):  # the error does not quote the address, which may hold a secret
         raise UsageError(
             f"the {scheme}:// address must not contain a password: use a key, or the environment (docs/backup.md)"
         )
-    if scheme == "sftp" and not _LOGIN.fullmatch(where):
+    if scheme == "sftp" and not _LOGIN.fullmatch(authority):
         raise UsageError(f"invalid SFTP address {text} (expected sftp://USER@HOST:PORT/FOLDER)")
-    if not where:
+    if not authority:
         raise UsageError(f"{text} has no bucket")
     if scheme == "sftp":
-        return Sftp(where, path if path.startswith("~/") else f"/{path}")
-    return Objects(scheme, where, path.strip("/"))
+        return Sftp(authority, path if path.startswith("~/") else f"/{path}")
+    return Objects(scheme, authority, path.strip("/"))
 
 
 def parse_destination(text: str) -> Destination:
     """Parse a destination for backups. Raises UsageError."""
     location = parse_location(text)
     if isinstance(location, OnHost):
-        raise UsageError(f"{text}: a backup cannot be stored on a master; name a folder, sftp:// or s3://")
+        raise UsageError(f"{text}: a backup cannot be stored on a master; name a directory, sftp:// or s3://")
     return location
 
 
 def listed_schemes() -> str:
+    """Return the URL schemes of the supported object stores, for use in a message."""
     return ", ".join(f"{scheme}://" for scheme in SCHEMES)

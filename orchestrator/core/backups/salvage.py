@@ -1,4 +1,7 @@
-"""What to salvage when no quorum answers and there is no backup: which member's log holds most. Pure."""
+"""Choose the member to salvage a snapshot from when there is neither a quorum nor a backup.
+
+The best member is the one whose WAL is the most up to date.
+"""
 
 from __future__ import annotations
 
@@ -18,15 +21,21 @@ from orchestrator.errors import RefusedError
 from orchestrator.etcd.members import AnswerError
 from orchestrator.etcd.wal import LogEnd, WalError, commit_newest, read_log_end
 
-_NAME_BYTES = 255
+_MAX_NAME_BYTES = 255
 LOG_BYTES_MAX = 72 << 20
-"""etcd starts a new file after 64 MB, and an entry has a few MB at most."""
+"""The largest expected WAL file: etcd starts a new file after 64 MB, and an entry has a few MB at most."""
 
 
 @dataclass(frozen=True, slots=True)
 class Candidate:
-    """A master with data of a member. ``log`` is the last file of its log, ``written_s`` the time of its last change in
-    seconds since 1970, 0 if unknown. ``sha256`` is that of the file as it was read."""
+    """A master with member data from which a snapshot could be salvaged.
+
+    Attributes:
+        wal_file: The name of the last file of the member's WAL.
+        end: The position of the last entry in that file.
+        written_s: When the data was last written, in seconds since 1970, or 0 if that is unknown.
+        sha256: The sha256 of the WAL file as it was read.
+    """
 
     host: str
     log: str
@@ -36,56 +45,62 @@ class Candidate:
 
     @property
     def words(self) -> str:
+        """The term and the index of the last entry, and the time of the last write, as text."""
         written = f", written {format_utc(self.written_s)}" if self.written_s else ""
         return f"term {self.end.term}, index {self.end.index}{written}"
 
 
 def look_at_log(etcd: EtcdConfig) -> Script:
-    """Make the look at the end of a member's log."""
+    """Return the query that reads the last file of a member's WAL."""
     values = {"wal": etcd.wal_dir or f"{etcd.member_path}/wal"}
     return Script(file="observe/log_end.sh", values=values, timeout_s=timeouts.KEYS_S)
 
 
-def read_candidate(view: HostFacts, stdout: bytes) -> Candidate:
-    """Parse the answer to that look. Raises WalError."""
-    name = stdout[:_NAME_BYTES].partition(b"\n")[0]
-    log = name.decode("ascii", "replace")
+def read_candidate(facts: HostFacts, stdout: bytes) -> Candidate:
+    """Parse the output of `observe/log_end.sh`. Raises WalError."""
+    name = stdout[:_MAX_NAME_BYTES].partition(b"\n")[0]
+    wal_file = name.decode("ascii", "replace")
     digest = hashlib.sha256()
 
-    def hashed() -> Iterator[bytes]:
-        for piece in unpack(memoryview(stdout)[len(name) + 1 :], 2 * LOG_BYTES_MAX):
-            digest.update(piece)
-            yield piece
+    def hashed_chunks() -> Iterator[bytes]:
+        for chunk in unpack(memoryview(stdout)[len(name) + 1 :], 2 * LOG_BYTES_MAX):
+            digest.update(chunk)
+            yield chunk
 
     try:
-        end = read_log_end(log, hashed())
+        end = read_log_end(wal_file, hashed_chunks())
     except AnswerError as error:
-        raise WalError(f"its log did not arrive whole: {error}") from error
+        raise WalError(f"its WAL was not received completely: {error}") from error
     if end.is_damaged:
-        raise WalError(f"{log} is damaged at byte {end.offset}, after index {end.index}; it may have had newer writes")
-    return Candidate(view.host, log, end, view.volume.data_written_s, digest.hexdigest())
+        raise WalError(
+            f"{wal_file} is damaged at byte {end.offset}, after index {end.index}; it may have had newer writes"
+        )
+    return Candidate(facts.host, wal_file, end, facts.volume.data_written_s, digest.hexdigest())
 
 
 def by_length(candidates: Sequence[Candidate]) -> tuple[Candidate, ...]:
-    """The candidates, the one that Raft would elect first: the highest term of the newest entry, then its index.
+    """Sort the candidates as Raft would elect them: by the term of the last entry, then by its index, highest first.
 
-    Its log has every write that a quorum had ("In Search of an Understandable Consensus Algorithm", 5.4.1). That holds
-    within one history. Raises RefusedError if the masters have several.
+    The first candidate's WAL has every write that reached a quorum ("In Search of an Understandable Consensus
+    Algorithm", 5.4.1). This holds only within one cluster. Raises RefusedError if the masters have data of different
+    clusters.
     """
-    histories: dict[str, list[str]] = {}
-    for it in candidates:
-        histories.setdefault(it.end.cluster_id, []).append(it.host)
-    if len(histories) > 1:
-        found = "; ".join(f"{', '.join(hosts)}: cluster {history}" for history, hosts in histories.items())
-        text = f"the masters hold data of different clusters ({found}): choose a master with --from"
-        raise RefusedError(text)
-    return tuple(sorted(candidates, key=lambda it: (it.end.term, it.end.index), reverse=True))
+    hosts_by_cluster: dict[str, list[str]] = {}
+    for candidate in candidates:
+        hosts_by_cluster.setdefault(candidate.end.cluster_id, []).append(candidate.host)
+    if len(hosts_by_cluster) > 1:
+        clusters = "; ".join(
+            f"{', '.join(hosts)}: cluster {cluster_id}" for cluster_id, hosts in hosts_by_cluster.items()
+        )
+        message = f"the masters hold data of different clusters ({clusters}): choose a master with --from"
+        raise RefusedError(message)
+    return tuple(sorted(candidates, key=lambda candidate: (candidate.end.term, candidate.end.index), reverse=True))
 
 
-def salvage_values(candidate: Candidate, etcd: EtcdConfig, program: str) -> Mapping[str, str]:
-    """Make the values of `backup/salvage.sh`."""
+def salvage_values(candidate: Candidate, etcd: EtcdConfig, binary: str) -> Mapping[str, str]:
+    """Return the values for the script `backup/salvage.sh`."""
     return {
-        "program": program,
+        "program": binary,
         "name": etcd.member,
         "member": etcd.member_path,
         "wal": etcd.wal_dir,
@@ -98,33 +113,35 @@ def salvage_values(candidate: Candidate, etcd: EtcdConfig, program: str) -> Mapp
     }
 
 
-def may_be_missing(facts: BackupMetadata) -> str:
-    """Say what a snapshot may lack that is a member's database without its log."""
+def may_be_missing(metadata: BackupMetadata) -> str:
+    """Describe the writes that a snapshot may lack if it is a copy of a member's database without the WAL."""
+    index = metadata.snapshot.consistent_index
     return (
-        f"this is the database of {facts.host} at index {facts.snapshot.consistent_index}, without its log: it lacks "
+        f"this is the database of {metadata.host} at index {index}, without its WAL: it lacks "
         "the writes that this member had not applied and saved, at least those of its last 100 ms"
     )
 
 
 def salvage_lines(
     path: str,
-    facts: BackupMetadata,
+    metadata: BackupMetadata,
     candidates: Sequence[Candidate],
     failed: Mapping[str, str],
-    silent: Mapping[str, str],
+    unreachable: Mapping[str, str],
 ) -> tuple[tuple[str, str], ...]:
-    """Labels and values: what was saved, and what each master had."""
-    saved = facts.snapshot
+    """Return labelled lines that say what was saved and what each master had."""
+    saved = metadata.snapshot
     lines = [
         ("saved", f"{path} ({format_size(saved.size_bytes)}), every page and its sha256 checked"),
         ("content", f"revision {saved.revision}, {pluralize(saved.live_keys, 'key')}, HashKV {saved.hash_kv}"),
     ]
-    for it in candidates:
-        taken = "taken: " if it.host == facts.host else ""
-        lines.append((it.host, f"{taken}{it.words}{f'; {failed[it.host]}' if it.host in failed else ''}"))
-    known = {it.host for it in candidates}
-    if facts.host in failed:
-        lines.append(("may be missing", may_be_missing(facts)))
-    lines += [(host, f"no usable log: {why}") for host, why in failed.items() if host not in known]
-    lines += [(host, f"not asked, and it may have newer writes: {why}") for host, why in silent.items()]
+    for candidate in candidates:
+        taken = "taken: " if candidate.host == metadata.host else ""
+        failure = f"; {failed[candidate.host]}" if candidate.host in failed else ""
+        lines.append((candidate.host, f"{taken}{candidate.words}{failure}"))
+    candidate_hosts = {candidate.host for candidate in candidates}
+    if metadata.host in failed:
+        lines.append(("may be missing", may_be_missing(metadata)))
+    lines += [(host, f"no usable WAL: {reason}") for host, reason in failed.items() if host not in candidate_hosts]
+    lines += [(host, f"not read, and it may have newer writes: {reason}") for host, reason in unreachable.items()]
     return tuple(lines)

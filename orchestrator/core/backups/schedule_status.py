@@ -1,4 +1,4 @@
-"""The status of scheduled backups, for people, Nagios and Prometheus. Pure."""
+"""The status of scheduled backups, as text, as a Nagios check and as Prometheus metrics."""
 
 from __future__ import annotations
 
@@ -33,9 +33,13 @@ class JobOutcome(Enum):
 
 
 class VerificationStatus(Frozen):
-    """The verifications on one master: ``name`` is the last good one's backup, ``last`` how the newest attempt ended.
+    """The status of the scheduled verifications on one master.
 
-    They are overdue if none was good for two periods.
+    Attributes:
+        good_at_s: When a verification last succeeded.
+        name: The backup that this verification checked.
+        last: How the newest attempt ended.
+        overdue: Whether no verification has succeeded for two periods.
     """
 
     good_at_s: int | None
@@ -47,12 +51,24 @@ class VerificationStatus(Frozen):
 
     @property
     def failed(self) -> bool:
+        """Whether the newest verification failed."""
         return JobOutcome.parse(self.last) is JobOutcome.FAILED
 
 
 @dataclass(frozen=True, slots=True)
 class MasterSchedule:
-    """The schedule and the backups of one master. Times are seconds since 1970 by its own clock, ``now_s`` too."""
+    """The backup schedule of one master, and the results of its jobs.
+
+    All times are in seconds since 1970 by the master's own clock.
+
+    Attributes:
+        files: The content of each of the schedule's files, by path.
+        active: Whether all of the schedule's timers are running.
+        systemd: Whether the master runs systemd.
+        good_s: When the last good backup was taken. ``size_bytes``, ``took_s`` and ``name`` describe that backup.
+        last_s: When the newest attempt at a backup ran.
+        last: How that attempt ended.
+    """
 
     host: str
     files: Mapping[str, str]
@@ -70,20 +86,21 @@ class MasterSchedule:
 
     @property
     def age_s(self) -> int | None:
+        """The age of the last good backup, or None if there is none or it is dated in the future."""
         return _age_s(self.good_s, self.now_s)
 
 
 def _age_s(at_s: int | None, now_s: int) -> int | None:
-    """None for a time in the future, too: it would look fresh until that day."""
+    """Return the age of a timestamp. A future time yields None, because it would look fresh until it arrives."""
     return None if at_s is None or at_s > now_s + AHEAD_S else max(0, now_s - at_s)
 
 
 FACTS = {"observe/timer.sh": "active clock failed file:* folder good last systemd verify_good verify_last verify_since"}
 
 
-def read_schedule(host: str, printed: str) -> MasterSchedule:
+def read_schedule(host: str, output: str) -> MasterSchedule:
     """Parse the output of ``templates/host/observe/timer.sh``. Raises FormatError."""
-    facts = parse_facts(printed)
+    facts = parse_facts(output)
     files = {name.removeprefix("file:"): text for name, text in facts.items() if name.startswith("file:")}
     for number in re.findall(r"^# format: ([0-9]{1,9})$", "\n".join(files.values()), re.MULTILINE):
         check_format(int(number), SCHEDULE_FORMAT)
@@ -91,7 +108,7 @@ def read_schedule(host: str, printed: str) -> MasterSchedule:
     failed = facts.get("failed", "").split()
     good, now_s = facts.get("good", "").split(), to_int(facts.get("clock", ""))
     good_s, size_bytes, took_s, name = good if len(good) == 4 else ("", "", "", "")
-    last_s, last = _attempt(host, facts.get("last", ""), failed, "orchestrator-backup-")
+    last_s, last = _last_attempt(host, facts.get("last", ""), failed, "orchestrator-backup-")
     return MasterSchedule(
         host=host,
         files=files,
@@ -108,24 +125,27 @@ def read_schedule(host: str, printed: str) -> MasterSchedule:
         verification=_read_verification(
             facts.get("verify_since", "").split(),
             facts.get("verify_good", "").split(),
-            _attempt(host, facts.get("verify_last", ""), failed, "orchestrator-verify-")[1],
+            _last_attempt(host, facts.get("verify_last", ""), failed, "orchestrator-verify-")[1],
             now_s,
         ),
     )
 
 
-def _attempt(host: str, told: str, failed: Iterable[str], prefix: str) -> tuple[int | None, str]:
-    """When the newest attempt was, and how it ended. ``failed`` are units of systemd."""
-    at_s, _, how = told.strip().partition(" ")
-    for unit in failed:
+def _last_attempt(host: str, record: str, failed_units: Iterable[str], prefix: str) -> tuple[int | None, str]:
+    """Return when the newest attempt ran and how it ended. ``failed_units`` are the failed systemd units."""
+    at_s, _, result = record.strip().partition(" ")
+    for unit in failed_units:
         # The job recorded no failure if it was killed, or if the disk was full.
-        if unit.startswith(prefix) and JobOutcome.parse(how) is not JobOutcome.FAILED:
-            how = f"failed; see journalctl -u {unit} on {host}"
-    return to_int(at_s, None), how
+        if unit.startswith(prefix) and JobOutcome.parse(result) is not JobOutcome.FAILED:
+            result = f"failed; see journalctl -u {unit} on {host}"
+    return to_int(at_s, None), result
 
 
 def _read_verification(since: list[str], good: list[str], last: str, now_s: int) -> VerificationStatus | None:
-    """``since`` has the period, and when this schedule was written; it is empty if nothing is verified there."""
+    """Build the verification status, or return None if this master verifies no backups.
+
+    ``since`` holds two fields: the verification period, and the time at which the schedule was written.
+    """
     if len(since) != 2:
         return None
     at_s, _, revision, name = good if len(good) == 4 else ("", "", "", "")
@@ -142,8 +162,13 @@ def _read_verification(since: list[str], good: list[str], last: str, now_s: int)
 
 
 class BackupStatus(Frozen):
-    """The status of one master, as `--json` prints it. Times are None if there is no good backup; the age is None,
-    too, if the backup is dated in the future."""
+    """The status of one master's scheduled backups, as `--json` prints it.
+
+    Attributes:
+        good_at_s: When the last good backup was taken, or null if there is none.
+        age_s: The age of that backup, or null if there is none or it is dated in the future.
+        last: How the newest attempt at a backup ended.
+    """
 
     host: str
     timer_active: bool
@@ -177,118 +202,146 @@ class BackupStatus(Frozen):
         return self.good_at_s is not None and self.age_s is None
 
 
-def statuses(schedules_found: Iterable[MasterSchedule]) -> tuple[BackupStatus, ...]:
+def statuses(schedules: Iterable[MasterSchedule]) -> tuple[BackupStatus, ...]:
+    """Return the status of each master that has a schedule or has attempted a scheduled backup."""
     return tuple(
         BackupStatus(
-            host=it.host,
-            timer_active=it.active,
-            good_at_s=it.good_s,
-            age_s=it.age_s,
-            size_bytes=it.size_bytes,
-            took_s=it.took_s,
-            name=it.name,
-            last=it.last,
-            verification=it.verification,
+            host=schedule.host,
+            timer_active=schedule.active,
+            good_at_s=schedule.good_s,
+            age_s=schedule.age_s,
+            size_bytes=schedule.size_bytes,
+            took_s=schedule.took_s,
+            name=schedule.name,
+            last=schedule.last,
+            verification=schedule.verification,
         )
-        for it in schedules_found
-        if it.files or it.last_s is not None
+        for schedule in schedules
+        if schedule.files or schedule.last_s is not None
     )
 
 
-def status_lines(found: Sequence[BackupStatus], silent: Mapping[str, str]) -> tuple[tuple[str, str], ...]:
-    """A line for each master with a schedule, and for each master that does not answer."""
+def status_lines(
+    master_statuses: Sequence[BackupStatus], unreachable: Mapping[str, str]
+) -> tuple[tuple[str, str], ...]:
+    """Return a labelled line for each master that has a schedule, and for each unreachable master."""
     lines = []
-    for it in found:
-        good = f"{it.name} is dated in the future" if it.is_ahead else "no good backup yet"
-        if it.age_s is not None:
-            good = f"{it.name}, {format_duration(it.age_s)} old, {format_size(it.size_bytes)}, took {format_duration(it.took_s)}"
-        timer = "" if it.timer_active else "; its timer is not running"
-        failed = f"; last attempt: {it.last}" if it.missed_backup else ""
-        lines.append((it.host, f"{good}{timer}{failed}{_verified(it.verification)}"))
-    lines += [(host, f"no answer: {why}") for host, why in silent.items()]
+    for status in master_statuses:
+        good = f"{status.name} is dated in the future" if status.is_ahead else "no good backup yet"
+        if status.age_s is not None:
+            age, size = format_duration(status.age_s), format_size(status.size_bytes)
+            good = f"{status.name}, {age} old, {size}, took {format_duration(status.took_s)}"
+        timer = "" if status.timer_active else "; its timer is not running"
+        failed = f"; last attempt: {status.last}" if status.missed_backup else ""
+        lines.append((status.host, f"{good}{timer}{failed}{_describe_verification(status.verification)}"))
+    lines += [(host, f"no answer: {reason}") for host, reason in unreachable.items()]
     return tuple(lines) or (("schedule", "none on any master; create one with `orchestrator backup schedule`"),)
 
 
-def _verified(it: VerificationStatus | None) -> str:
-    """When a master last verified a backup, and what is wrong with that; empty if it has no timer for it."""
-    if it is None:
+def _describe_verification(verification: VerificationStatus | None) -> str:
+    """Say when a master last verified a backup and what went wrong. The result is empty if it verifies none."""
+    if verification is None:
         return ""
-    when = "not verified yet" if it.age_s is None else f"last verified {format_duration(it.age_s)} ago"
-    return f"; {when}{' (overdue)' if it.overdue else ''}{f'; verification {it.last}' if it.failed else ''}"
+    when = (
+        "not verified yet" if verification.age_s is None else f"last verified {format_duration(verification.age_s)} ago"
+    )
+    overdue = " (overdue)" if verification.overdue else ""
+    failure = f"; verification {verification.last}" if verification.failed else ""
+    return f"; {when}{overdue}{failure}"
 
 
 @dataclass(frozen=True, slots=True)
 class Nagios:
-    """One line, and the exit status of a Nagios plugin: 0 OK, 1 WARNING, 2 CRITICAL, 3 UNKNOWN."""
+    """The output line and the exit code of a Nagios plugin: 0 OK, 1 WARNING, 2 CRITICAL, 3 UNKNOWN."""
 
     line: str
     code: int
 
 
 def nagios(
-    found: Sequence[BackupStatus], silent: Mapping[str, str], *, warn_after_s: int, critical_after_s: int
+    master_statuses: Sequence[BackupStatus], unreachable: Mapping[str, str], *, warn_after_s: int, critical_after_s: int
 ) -> Nagios:
-    """Judge by the age of the newest good backup. A master that fails while another has a fresh one is a warning."""
-    ages = [it.age_s for it in found if it.age_s is not None]
-    unknown = f"no answer from {', '.join(silent)}"
-    if not found:
-        why = f"{unknown}; no schedule was found elsewhere" if silent else "no master has a schedule"
-        return Nagios(f"ETCD BACKUP UNKNOWN - {why}", 3)
-    if not ages:
-        why = f"{unknown}; no other master has a good backup" if silent else "no master has a good backup"
-        return Nagios(f"ETCD BACKUP CRITICAL - {why}", 2)
-    newest = min(ages)
-    worse = [it.host for it in found if it.in_trouble] + [f"{host} (no answer)" for host in silent]
-    code = 2 if newest > critical_after_s else 1 if newest > warn_after_s or worse else 0
-    trouble = f"; problems on {', '.join(worse)}" if worse else ""
-    verified = [age_s for it in found if it.verification and (age_s := it.verification.age_s) is not None]
-    last = f"; last verified {format_duration(min(verified))} ago" if verified else ""
-    words = ("OK", "WARNING", "CRITICAL")[code]
-    text = f"ETCD BACKUP {words} - newest good backup is {format_duration(newest)} old{last}{trouble}"
-    return Nagios(f"{text} | age={newest}s;{warn_after_s};{critical_after_s}", code)
+    """Return the Nagios result, based on the age of the newest good backup on any master.
 
-
-def prometheus(cluster: str, found: Sequence[BackupStatus], is_up: Mapping[str, bool] | None = None) -> str:
-    """Format a file for node_exporter's textfile collector (Prometheus, "Exposition formats").
-
-    ``is_up`` has every master, and whether its status could be read: the other metrics omit those that are down.
+    If one master has a problem while another has a fresh backup, the result is a warning.
     """
-    checked = {it.host: it.verification for it in found if it.verification}
-    verified = {host: it.good_at_s for host, it in checked.items() if it.good_at_s is not None}
+    ages = [status.age_s for status in master_statuses if status.age_s is not None]
+    no_answer = f"no answer from {', '.join(unreachable)}"
+    if not master_statuses:
+        reason = f"{no_answer}; no schedule was found elsewhere" if unreachable else "no master has a schedule"
+        return Nagios(f"ETCD BACKUP UNKNOWN - {reason}", 3)
+    if not ages:
+        reason = f"{no_answer}; no other master has a good backup" if unreachable else "no master has a good backup"
+        return Nagios(f"ETCD BACKUP CRITICAL - {reason}", 2)
+    newest_age_s = min(ages)
+    problem_hosts = [status.host for status in master_statuses if status.in_trouble] + [
+        f"{host} (no answer)" for host in unreachable
+    ]
+    if newest_age_s > critical_after_s:
+        code = 2
+    elif newest_age_s > warn_after_s or problem_hosts:
+        code = 1
+    else:
+        code = 0
+    trouble = f"; problems on {', '.join(problem_hosts)}" if problem_hosts else ""
+    verified = [
+        age_s for status in master_statuses if status.verification and (age_s := status.verification.age_s) is not None
+    ]
+    last = f"; last verified {format_duration(min(verified))} ago" if verified else ""
+    level = ("OK", "WARNING", "CRITICAL")[code]
+    text = f"ETCD BACKUP {level} - newest good backup is {format_duration(newest_age_s)} old{last}{trouble}"
+    return Nagios(f"{text} | age={newest_age_s}s;{warn_after_s};{critical_after_s}", code)
+
+
+def prometheus(cluster: str, master_statuses: Sequence[BackupStatus], is_up: Mapping[str, bool] | None = None) -> str:
+    """Format the status as a file for node_exporter's textfile collector (Prometheus, "Exposition formats").
+
+    ``is_up`` says for every master whether its status could be read. The other metrics omit the masters that are down.
+    """
+    verifications = {status.host: status.verification for status in master_statuses if status.verification}
+    verified_at = {host: status.good_at_s for host, status in verifications.items() if status.good_at_s is not None}
     metrics: tuple[tuple[str, str, Mapping[str, int]], ...] = (
         (
             "master_up",
             "Whether the master's backup status could be read.",
             {host: int(responded) for host, responded in (is_up or {}).items()},
         ),
-        ("last_success_timestamp_seconds", "Time of the last good backup.", _of(found, "good_at_s")),
-        ("size_bytes", "Size of the last good backup.", _of(found, "size_bytes")),
-        ("duration_seconds", "How long the last good backup took.", _of(found, "took_s")),
-        ("timer_active", "Whether the timers are running.", {it.host: int(it.timer_active) for it in found}),
+        (
+            "last_success_timestamp_seconds",
+            "Time of the last good backup.",
+            _good_backup_values(master_statuses, "good_at_s"),
+        ),
+        ("size_bytes", "Size of the last good backup.", _good_backup_values(master_statuses, "size_bytes")),
+        ("duration_seconds", "How long the last good backup took.", _good_backup_values(master_statuses, "took_s")),
+        (
+            "timer_active",
+            "Whether the timers are running.",
+            {status.host: int(status.timer_active) for status in master_statuses},
+        ),
         (
             "last_failed",
             "Whether the last attempt failed.",
-            {it.host: int(it.outcome is JobOutcome.FAILED) for it in found},
+            {status.host: int(status.outcome is JobOutcome.FAILED) for status in master_statuses},
         ),
-        ("last_verified_timestamp_seconds", "Time of the last good verification.", verified),
+        ("last_verified_timestamp_seconds", "Time of the last good verification.", verified_at),
         (
             "verify_failed",
             "Whether the last verification failed.",
-            {host: int(it.failed) for host, it in checked.items()},
+            {host: int(status.failed) for host, status in verifications.items()},
         ),
         (
             "verify_overdue",
-            "Whether none was good for two periods.",
-            {host: int(it.overdue) for host, it in checked.items()},
+            "Whether no verification has succeeded for two periods.",
+            {host: int(status.overdue) for host, status in verifications.items()},
         ),
     )
     lines = []
-    for name, text, values in metrics:
-        whole = f"etcd_backup_{name}"
-        lines += [f"# HELP {whole} {text}", f"# TYPE {whole} gauge"]
-        lines += [f'{whole}{{cluster="{cluster}",host="{host}"}} {value}' for host, value in values.items()]
+    for name, help_text, values in metrics:
+        metric = f"etcd_backup_{name}"
+        lines += [f"# HELP {metric} {help_text}", f"# TYPE {metric} gauge"]
+        lines += [f'{metric}{{cluster="{cluster}",host="{host}"}} {value}' for host, value in values.items()]
     return "".join(f"{line}\n" for line in lines)
 
 
-def _of(found: Sequence[BackupStatus], name: str) -> dict[str, int]:
-    return {it.host: getattr(it, name) for it in found if it.good_at_s is not None}
+def _good_backup_values(master_statuses: Sequence[BackupStatus], name: str) -> dict[str, int]:
+    return {status.host: getattr(status, name) for status in master_statuses if status.good_at_s is not None}

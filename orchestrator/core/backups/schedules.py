@@ -1,4 +1,4 @@
-"""Scheduled backups: when each master takes one, and the systemd files that do it. Pure."""
+"""Scheduled backups: when each master takes one, and the systemd units and scripts that do so."""
 
 from __future__ import annotations
 
@@ -20,23 +20,31 @@ from orchestrator.core.inventory.inventory import Host, Inventory
 from orchestrator.core.model.header import assignments
 from orchestrator.errors import RefusedError, UsageError
 
-_SECONDS = {"m": 60, "h": 3600, "d": 86400}
+_UNIT_SECONDS = {"m": 60, "h": 3600, "d": 86400}
 _DAY_S = 86400
 _WEEK_S = 7 * _DAY_S
 _WEEKDAYS = ("Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun")
-_UNITS = ("timer", "service")
+_UNIT_SUFFIXES = ("timer", "service")
 _UNIT_TYPES = ("service", "target", "socket", "timer", "path", "mount", "automount", "swap", "slice")
 UNITS = "units/"
+"""The directory of the schedule's templates."""
 SCHEDULE_FORMAT = 1
-"""The format of a schedule's files and status files. The backup script states it; without a number it is 1."""
+"""The format number of a schedule's files and status files. The backup script states it; if it does not, it is 1."""
 
 
 @dataclass(frozen=True, slots=True)
 class Terms:
-    """The terms of a schedule: interval, number of masters, folder, and how many backups to keep for how long.
+    """The settings of a backup schedule.
 
-    ``on_failure`` is a unit of systemd that starts if a backup fails; empty for none. ``encrypt_to`` are public keys;
-    without any, backups are not encrypted. Every ``verify_s`` each master verifies its newest one; 0 for never.
+    Attributes:
+        period_s: The time between two backups on one master.
+        master_count: The number of masters that take backups.
+        directory: Where each master stores its backups.
+        keep: How many backups to keep, or None for no limit.
+        keep_days: For how many days to keep backups, or None for no limit.
+        on_failure: The systemd unit to start if a backup fails. It may be empty.
+        encrypt_to: The public keys to encrypt to. Without any, backups are not encrypted.
+        verify_s: The time between two verifications of a master's newest backup, or 0 for no verification.
     """
 
     period_s: int
@@ -50,28 +58,30 @@ class Terms:
 
     @property
     def recipients(self) -> tuple[str, ...]:
-        """The options of the program `age` for these keys."""
+        """The command-line options that make `age` encrypt to the keys in ``encrypt_to``."""
         return tuple(word for key in self.encrypt_to for word in ("-r", key))
 
 
 def parse_period(text: str, *, weekly: bool = False) -> int:
-    """`15m`, `6h`, `1d` -> seconds; `7d` too if it may be ``weekly``. Raises UsageError if it divides neither an hour
-    nor a day."""
+    """Parse a period such as `15m`, `6h` or `1d` into seconds. With ``weekly``, `7d` is accepted too.
+
+    Raises UsageError unless the period divides an hour or a day evenly.
+    """
     if weekly and text == "7d":
         return _WEEK_S
-    found = re.fullmatch(r"([1-9][0-9]*)([mhd])", text)
-    seconds = int(found[1]) * _SECONDS[found[2]] if found else 0
-    whole = 3600 if seconds < 3600 else _DAY_S
-    if not seconds or whole % seconds or (seconds > 3600 and seconds % 3600):
+    match = re.fullmatch(r"([1-9][0-9]*)([mhd])", text)
+    seconds = int(match[1]) * _UNIT_SECONDS[match[2]] if match else 0
+    cycle_s = 3600 if seconds < 3600 else _DAY_S
+    if not seconds or cycle_s % seconds or (seconds > 3600 and seconds % 3600):
         examples = "6h, 1d, 7d" if weekly else "15m, 6h, 1d"
         raise UsageError(f"invalid period {text!r}: it must divide an hour or a day (expected for example {examples})")
     return seconds
 
 
 def parse_unit(text: str) -> str:
-    """Return a unit's full name. Raises UsageError.
+    """Parse the name of a systemd unit and return it with its type. Raises UsageError.
 
-    `alert` means `alert.service`, as for systemctl: in a unit file, systemd ignores a name without a type.
+    `alert` means `alert.service`, as it does for systemctl. In a unit file, systemd ignores a name without a type.
     """
     unit = text if text.rpartition(".")[2] in _UNIT_TYPES and "." in text else f"{text}.service"
     if not re.fullmatch(r"[A-Za-z0-9:_][A-Za-z0-9:_.-]*(@[A-Za-z0-9:_.@-]*)?\.[a-z]+", unit):
@@ -85,7 +95,7 @@ def started_unit(unit: str, cluster: str) -> str:
 
 
 def calendar(period_s: int, offset_s: int) -> str:
-    """systemd's OnCalendar for a period, shifted by an offset that is shorter than it (systemd.time(7))."""
+    """Return the systemd `OnCalendar=` value for a period, shifted by an offset within it (systemd.time(7))."""
     hours, minutes, seconds = offset_s // 3600, offset_s // 60 % 60, offset_s % 60
     if period_s < 3600:
         return f"*-*-* *:{minutes:02}/{period_s // 60}:{seconds:02}"
@@ -95,59 +105,71 @@ def calendar(period_s: int, offset_s: int) -> str:
     return f"*-*-* {hours:02}{repeated}:{minutes:02}:{seconds:02}"
 
 
-def folder_of(cluster: str, folder: str) -> str:
-    """The folder of that cluster's backups on its masters: the given one, or else the default."""
-    return folder or f"/var/backups/etcd-{cluster}"
+def folder_of(cluster: str, directory: str) -> str:
+    """Return the directory for a cluster's backups on its masters: ``directory``, or the default if that is empty."""
+    return directory or f"/var/backups/etcd-{cluster}"
 
 
 def paths_of(host: Host, cluster: str) -> dict[str, str]:
-    """The files of a schedule on that host, by their templates: the timers with their services and scripts, and what
-    systemd removes after a power cut."""
+    """Return the path of each of a schedule's files on a host, keyed by the name of its template.
+
+    These are the timers, their services and scripts, and a tmpfiles.d entry with which systemd removes leftovers after
+    a power cut.
+    """
     units, state = host.paths.units, host.paths.state
     paths = {"backup.conf": f"/etc/tmpfiles.d/orchestrator-backup-{cluster}.conf"}
     for kind in ("backup", "verify"):
-        paths |= {f"{kind}.{end}": posixpath.join(units, f"orchestrator-{kind}-{cluster}.{end}") for end in _UNITS}
+        paths |= {
+            f"{kind}.{suffix}": posixpath.join(units, f"orchestrator-{kind}-{cluster}.{suffix}")
+            for suffix in _UNIT_SUFFIXES
+        }
         paths[f"{kind}.sh"] = f"{state}/{kind}-{cluster}.sh"
     return paths
 
 
-def _work_of(host: Host, cluster: str, terms: Terms) -> str:
-    """The folder for a snapshot that is not a backup yet. If it must be encrypted first, that is not the backups'
-    folder: others may read that, for example on a file server."""
-    return f"{host.paths.state}/backup-{cluster}.work" if terms.encrypt_to else f"{terms.folder}/.work"
+def _work_directory(host: Host, cluster: str, settings: Terms) -> str:
+    """Return the directory in which a snapshot is prepared before it becomes a backup.
+
+    A snapshot that is not yet encrypted stays outside the backup directory, because others may be able to read that
+    directory, for example on a file server.
+    """
+    return f"{host.paths.state}/backup-{cluster}.work" if settings.encrypt_to else f"{settings.folder}/.work"
 
 
 def wanted(
     inventory: Inventory,
-    views: Mapping[str, HostFacts],
+    facts_by_host: Mapping[str, HostFacts],
     distro: Distro,
     scripts: Mapping[str, str],
     templates: Mapping[str, str],
-    terms: Terms,
+    settings: Terms,
 ) -> dict[str, dict[str, str]]:
-    """The texts of the files by path, for each host; empty for masters that take no backups."""
-    chosen = inventory.masters[: terms.on]
-    found: dict[str, dict[str, str]] = {host.name: {} for host in inventory.masters}
-    for number, host in enumerate(chosen):
-        cluster, view, offset_s = inventory.cluster, views[host.name], number * terms.period_s // len(chosen)
-        take = distro.take_snapshot(host, view)
-        values = _values(host, cluster, terms) | {
-            "calendar": calendar(terms.period_s, offset_s),
-            "values": assignments(take.command(scripts[take.file]).values),
-            "take": scripts[take.file],
-            "facts": assignments(_facts_values(cluster, view)),
-            "shared": shlex.join(_shared(view)),
+    """Render the schedule's files, and return their content by host and path.
+
+    Masters that take no backups get no files.
+    """
+    chosen = inventory.masters[: settings.on]
+    files_by_host: dict[str, dict[str, str]] = {host.name: {} for host in inventory.masters}
+    for index, host in enumerate(chosen):
+        cluster, facts, offset_s = inventory.cluster, facts_by_host[host.name], index * settings.period_s // len(chosen)
+        snapshot_script = distro.take_snapshot(host, facts)
+        values = _common_values(host, cluster, settings) | {
+            "calendar": calendar(settings.period_s, offset_s),
+            "values": assignments(snapshot_script.command(scripts[snapshot_script.file]).values),
+            "take": scripts[snapshot_script.file],
+            "facts": assignments(_metadata_values(cluster, facts)),
+            "shared": shlex.join(_shared_file_arguments(facts)),
         }
-        if terms.verify_s:
-            values |= _verify_values(view, terms, offset_s + number * terms.verify_s // len(chosen))
+        if settings.verify_s:
+            values |= _verify_values(facts, settings, offset_s + index * settings.verify_s // len(chosen))
         paths = paths_of(host, cluster).items()
-        files = {path: name for name, path in paths if terms.verify_s or not name.startswith("verify.")}
-        found[host.name] = {path: _render(templates, name, values) for path, name in files.items()}
-    return found
+        files = {path: name for name, path in paths if settings.verify_s or not name.startswith("verify.")}
+        files_by_host[host.name] = {path: _render(templates, name, values) for path, name in files.items()}
+    return files_by_host
 
 
-def _values(host: Host, cluster: str, terms: Terms) -> dict[str, object]:
-    """What the terms say, for every file of that host."""
+def _common_values(host: Host, cluster: str, settings: Terms) -> dict[str, object]:
+    """Return the template values that all of a host's files share."""
     paths = paths_of(host, cluster)
     return {
         "format": SCHEDULE_FORMAT,
@@ -155,57 +177,62 @@ def _values(host: Host, cluster: str, terms: Terms) -> dict[str, object]:
         "script": paths["backup.sh"],
         "verify_script": paths["verify.sh"],
         "state": host.paths.state,
-        "folder": terms.folder,
-        "work": _work_of(host, cluster, terms),
-        "recipients": shlex.join(terms.recipients),
-        "on_failure": terms.on_failure,
-        "keep": "" if terms.keep is None else str(terms.keep),
-        "days": "" if terms.keep_days is None else str(terms.keep_days),
-        "verify_s": terms.verify_s,
+        "folder": settings.folder,
+        "work": _work_directory(host, cluster, settings),
+        "recipients": shlex.join(settings.recipients),
+        "on_failure": settings.on_failure,
+        "keep": "" if settings.keep is None else str(settings.keep),
+        "days": "" if settings.keep_days is None else str(settings.keep_days),
+        "verify_s": settings.verify_s,
     }
 
 
-def _verify_values(view: HostFacts, terms: Terms, offset_s: int) -> dict[str, str]:
-    """When that master verifies, between two backups, and with which tool of etcd. Raises RefusedError."""
-    assert view.member.config is not None
-    tools = (it for it in view.member.tools if it.place is not ToolPlace.IMAGE)  # a timer starts no container
-    tool = best_tool(tools, view.member.version)
+def _verify_values(facts: HostFacts, settings: Terms, offset_s: int) -> dict[str, str]:
+    """Return the template values that say when a master verifies its backup, and with which etcd tool.
+
+    The verification runs halfway between two backups. Raises RefusedError if the master has no suitable tool.
+    """
+    assert facts.member.config is not None
+    # A timer does not start containers, so a tool that exists only in an image is of no use.
+    tools = (tool for tool in facts.member.tools if tool.place is not ToolPlace.IMAGE)
+    tool = best_tool(tools, facts.member.version)
     if tool is None:
-        raise RefusedError(f"{view.host} cannot verify backups: neither the host nor etcd's container has etcdutl")
-    found = {"place": tool.place.value, "path": tool.path, "member": view.member.config.member_path}
-    when = calendar(terms.verify_s, (offset_s + terms.period_s // 2) % terms.verify_s)
-    return {"verify_calendar": when, "tool": assignments(found)}
+        raise RefusedError(f"{facts.host} cannot verify backups: neither the host nor etcd's container has etcdutl")
+    tool_values = {"place": tool.place.value, "path": tool.path, "member": facts.member.config.member_path}
+    when = calendar(settings.verify_s, (offset_s + settings.period_s // 2) % settings.verify_s)
+    return {"verify_calendar": when, "tool": assignments(tool_values)}
 
 
-def _facts_values(cluster: str, view: HostFacts) -> dict[str, str]:
-    """The values of ``templates/units/facts.sh``: how to ask the member, and the facts that are known already."""
-    assert view.member.config is not None
-    known = json.dumps({"format": 1, "cluster": cluster, "host": view.host, "member": view.member.config.member})[1:-1]
-    ask = {**peer_values(view.member.config), **client_values(view.member.config)}
-    return {**ask, "known": known, "prefix": view.api.etcd_prefix, "encryption": view.api.encryption}
+def _metadata_values(cluster: str, facts: HostFacts) -> dict[str, str]:
+    """Return the values for ``templates/units/facts.sh``: how to query the member, and the metadata known so far."""
+    assert facts.member.config is not None
+    metadata = {"format": 1, "cluster": cluster, "host": facts.host, "member": facts.member.config.member}
+    known_fields = json.dumps(metadata)[1:-1]  # without the braces, because the script adds more fields
+    connection = {**peer_values(facts.member.config), **client_values(facts.member.config)}
+    return {**connection, "known": known_fields, "prefix": facts.api.etcd_prefix, "encryption": facts.api.encryption}
 
 
-def _shared(view: HostFacts) -> tuple[str, ...]:
-    """The list of ``templates/units/facts.sh``: each file that all masters must share, and its path as JSON."""
-    return tuple(word for path in view.api.shared_files for word in (path, json.dumps(path)))
+def _shared_file_arguments(facts: HostFacts) -> tuple[str, ...]:
+    """Return the file list for ``templates/units/facts.sh``: each shared file's path, plain and then as JSON."""
+    return tuple(word for path in facts.api.shared_files for word in (path, json.dumps(path)))
 
 
 def _render(templates: Mapping[str, str], name: str, values: Mapping[str, object]) -> str:
-    # No autoescape: these are units and shell texts. Values are either quoted words or from the inventory, whose
-    # patterns allow no quotes.
+    # Autoescaping is off, because these are unit files and shell scripts. Each value is either shell-quoted or comes
+    # from the inventory, whose patterns allow no quotes.
     environment = Environment(loader=DictLoader(dict(templates)), undefined=StrictUndefined, keep_trailing_newline=True)  # noqa: S701
     return environment.get_template(f"{UNITS}{name}").render(values)
 
 
-def diff(now: Mapping[str, str], then: Mapping[str, str], host: str) -> tuple[str, ...]:
-    """The changes of a host's files as a unified diff; empty if there are none."""
+def diff(current: Mapping[str, str], desired: Mapping[str, str], host: str) -> tuple[str, ...]:
+    """Return the changes to a host's files as a unified diff. The result is empty if nothing changes."""
     lines: list[str] = []
-    for path in sorted(now.keys() | then.keys()):
-        before, after = now.get(path, ""), then.get(path, "")
+    for path in sorted(current.keys() | desired.keys()):
+        before, after = current.get(path, ""), desired.get(path, "")
         if before != after:
             names = (
-                f"{host}:{path}" if path in now else "/dev/null",
-                f"{host}:{path}" if path in then else "/dev/null",
+                f"{host}:{path}" if path in current else "/dev/null",
+                f"{host}:{path}" if path in desired else "/dev/null",
             )
             lines += difflib.unified_diff(before.splitlines(), after.splitlines(), *names, lineterm="", n=2)
     return tuple(lines)

@@ -1,6 +1,6 @@
-"""The proof that members agree with one another, after an undo: no snapshot says what they must hold.
+"""Prove that the members agree with one another after an undo, when no snapshot defines what they must contain.
 
-Pure: from the output of ``templates/host/start/is_equal.sh`` to a verdict.
+The input is the output of ``templates/host/start/is_equal.sh`` on each master.
 """
 
 from __future__ import annotations
@@ -13,17 +13,22 @@ from orchestrator.core.hosts.http import parse_http
 from orchestrator.core.model.outcome import Answer, ProbeVerdict
 from orchestrator.core.proof.hashkv import judge_hashes, read_hashes
 from orchestrator.core.proof.last_words import no_answer
-from orchestrator.core.proof.restored import old_files
+from orchestrator.core.proof.restored import old_files, reports_healthy
 from orchestrator.core.text import to_int
-from orchestrator.etcd.members import AnswerError, HashKv, parse_health
+from orchestrator.etcd.members import HashKv
 
 
 @dataclass(frozen=True, slots=True)
 class MemberAnswers:
-    """What one member shows.
+    """The output of ``is_equal.sh`` for one member.
 
-    ``returned`` lists the files that a rollback put back, as lines like ``files``; it is empty if nothing was put
-    back, and `none` if there was no old data. ``last_words`` is the line in which etcd says why it has ended.
+    Attributes:
+        hashes: The member's HashKV at its newest revision and at a rounded revision.
+        files: The member's data files, one `device inode birth size path` line each.
+        returned: The files that a rollback put back, in the same format. It is empty if nothing was put back, and
+            `none` if there was no old data.
+        armed: The files that would trigger a restore at the member's next start.
+        fatal_log_line: The log line in which etcd says why it exited, if it did.
     """
 
     hashes: tuple[HashKv, ...]
@@ -42,13 +47,13 @@ FACTS = {
 
 
 def read_answers(text: str) -> MemberAnswers:
-    """Parse the output of ``is_equal.sh``; unreadable parts are left out."""
+    """Parse the output of ``is_equal.sh``. Unreadable parts are left out."""
     facts = parse_facts(text)
     newest, at_round = (parse_http(facts.get(name, "")).body for name in ("hashkv_now", "hashkv_round"))
     return MemberAnswers(
         hashes=read_hashes((newest, 0), (at_round, to_int(facts.get("round", "")))),
         cluster_id=parse_http(facts.get("members", "")).headers.get("x-etcd-cluster-id", ""),
-        healthy=_healthy(parse_http(facts.get("health", "")).body),
+        healthy=reports_healthy(parse_http(facts.get("health", "")).body),
         files=facts.get("files", ""),
         returned=facts.get("returned", "").strip(),
         armed=facts.get("armed", "").strip(),
@@ -56,47 +61,53 @@ def read_answers(text: str) -> MemberAnswers:
     )
 
 
-def judge_equal(shown: Mapping[str, MemberAnswers], expect: Mapping[str, str], *, hashed: bool = True) -> ProbeVerdict:
+def judge_equal(
+    members: Mapping[str, MemberAnswers], expect: Mapping[str, str], *, hashed: bool = True
+) -> ProbeVerdict:
     """Judge whether the members agree.
 
-    Yes if all answer with a quorum, with one cluster id (``expect["cluster_id"]`` if the old one is known) and one
-    HashKV at one revision; if each runs on the files that were put back; and if no restore is armed for the next
-    start. Answers that are not ``hashed`` show only whether it is time to compare.
+    The verdict is yes if all of the following hold:
+
+    - Every member responds and has a quorum.
+    - All report the same cluster id. If ``expect`` has the old ``cluster_id``, it must be that one.
+    - All report the same HashKV at a common revision.
+    - Each member runs on the files that were put back.
+    - No restore is set up for the next start.
+
+    If ``hashed`` is false, the output has no hashes, and yes only means that the members are ready to be compared.
     """
-    wrong = {host: reason for host, it in shown.items() if (reason := _why_wrong(it, expect.get("cluster_id", "")))}
+    wrong = {
+        host: reason
+        for host, member in members.items()
+        if (reason := _failure_reason(member, expect.get("cluster_id", "")))
+    }
     if wrong:
         return ProbeVerdict(Answer.WRONG, wrong)
-    if reasons := {host: reason for host, it in shown.items() if (reason := _why_not_yet(it))}:
+    if reasons := {host: reason for host, member in members.items() if (reason := _pending_reason(member))}:
         return ProbeVerdict(Answer.NO, reasons)
-    clusters = {it.cluster_id for it in shown.values()}
-    if len(clusters) > 1:
-        return ProbeVerdict(Answer.WRONG, dict.fromkeys(shown, f"different cluster ids: {', '.join(sorted(clusters))}"))
+    cluster_ids = {member.cluster_id for member in members.values()}
+    if len(cluster_ids) > 1:
+        reason = f"different cluster ids: {', '.join(sorted(cluster_ids))}"
+        return ProbeVerdict(Answer.WRONG, dict.fromkeys(members, reason))
     if not hashed:
         return ProbeVerdict(Answer.YES)
-    if silent := {host: no_answer(member.last_words) for host, member in shown.items() if not member.hashes}:
-        return ProbeVerdict(Answer.NO, silent)
-    return judge_hashes({host: member.hashes for host, member in shown.items()}, clusters.pop())
+    if without_hash := {host: no_answer(member.last_words) for host, member in members.items() if not member.hashes}:
+        return ProbeVerdict(Answer.NO, without_hash)
+    return judge_hashes({host: member.hashes for host, member in members.items()}, cluster_ids.pop())
 
 
-def _why_wrong(it: MemberAnswers, cluster_id: str) -> str:
-    """Return why waiting cannot help; empty if it can."""
-    if cluster_id and it.cluster_id and it.cluster_id != cluster_id:
-        return f"its cluster id is {it.cluster_id}, but the old one was {cluster_id}"
-    if it.hashes and it.returned not in ("", "none") and not old_files(it.files, it.returned):
+def _failure_reason(member: MemberAnswers, cluster_id: str) -> str:
+    """Return what is wrong with the member that waiting cannot fix, or an empty string."""
+    if cluster_id and member.cluster_id and member.cluster_id != cluster_id:
+        return f"its cluster id is {member.cluster_id}, but the old one was {cluster_id}"
+    if member.hashes and member.returned not in ("", "none") and not old_files(member.files, member.returned):
         return "it does not run on the files that were put back: something has restored it again"
     return ""
 
 
-def _why_not_yet(it: MemberAnswers) -> str:
-    if not it.cluster_id:
-        return no_answer(it.last_words)
-    if it.armed:
-        return f"{it.armed.split()[0]} is still in the data volume"
-    return "" if it.healthy else "no quorum yet"
-
-
-def _healthy(body: str) -> bool:
-    try:
-        return parse_health(body).healthy
-    except AnswerError:
-        return False
+def _pending_reason(member: MemberAnswers) -> str:
+    if not member.cluster_id:
+        return no_answer(member.last_words)
+    if member.armed:
+        return f"{member.armed.split()[0]} is still in the data volume"
+    return "" if member.healthy else "no quorum yet"

@@ -1,6 +1,6 @@
-"""The questions to API servers after a run, and their answers. `core.proof.served` judges them.
+"""Build the queries that check the API servers after a run, and parse their output.
 
-Pure: from each host's output (`templates/host/observe/api.sh`) to values.
+Each host runs `templates/host/observe/api.sh`. `core.proof.served` judges the parsed responses.
 """
 
 from __future__ import annotations
@@ -23,25 +23,32 @@ from orchestrator.kubernetes.api_groups import NOT_SERVED, served_as
 
 API_READY = "api/is_ready.sh"
 
-_NAMES = """
+_SELF_MANAGED_NAMES = """
 certificatesigningrequests controllerrevisions csinodes csistoragecapacities endpoints endpointslices events ipaddresses
 jobs leases pods replicasets resourceclaims resourceslices volumeattachments
 """
-SELF_WRITTEN = frozenset(_NAMES.split())
-"""Resources that kubelets and controllers create and delete without a person, as soon as an API server answers: their
-numbers prove nothing. Source: kubernetes/kubernetes v1.34 pkg/controller (certificates/cleaner, history, endpoint,
-endpointslice, job, cronjob, podgc, deployment, resourceclaim, volume/attachdetach), pkg/kubelet (nodelease, csi),
-pkg/registry/core/service/ipallocator/controller; events expire (kube-apiserver `--event-ttl`, 1 h)."""
+SELF_WRITTEN = frozenset(_SELF_MANAGED_NAMES.split())
+"""Resources that kubelets and controllers create and delete by themselves as soon as an API server is up.
+
+Their object counts therefore prove nothing. Source: kubernetes/kubernetes v1.34 pkg/controller (certificates/cleaner,
+history, endpoint, endpointslice, job, cronjob, podgc, deployment, resourceclaim, volume/attachdetach), pkg/kubelet
+(nodelease, csi), pkg/registry/core/service/ipallocator/controller; events expire (kube-apiserver `--event-ttl`, 1 h).
+"""
 
 
 class ApiAnswers(Frozen):
-    """What one host's API server said.
+    """The responses of the API server on one host.
 
-    ``unasked`` says why only `/readyz` was asked; ``fault`` why the others have no answer. ``counts`` has objects by
-    `GROUP/RESOURCE`, None if it was not listed. ``renewed`` are the node leases that a watch delivered. ``nodes`` are
-    the Nodes with their status as kubectl shows it. ``leaders`` are the revisions of the leases of controller-manager
-    and scheduler, None if there is no such lease. ``errors`` has HTTP's status and message for each resource that is
-    served but could not be listed.
+    Attributes:
+        readyz: `ok`, or the readiness checks that fail.
+        unasked: Why nothing but `/readyz` was requested, if that is the case.
+        fault: Why the requests other than `/readyz` got no usable response, if that is the case.
+        counts: The number of objects for each `GROUP/RESOURCE`, or null if the resource could not be listed.
+        errors: The HTTP status and message for each resource that is served but could not be listed.
+        renewed: The nodes for which a watch delivered a lease renewal.
+        nodes: The status of each Node, as kubectl shows it.
+        leaders: The revision of the leader lease of the controller-manager and of the scheduler, or null if there is
+            no such lease.
     """
 
     host: str
@@ -56,42 +63,45 @@ class ApiAnswers(Frozen):
 
     @property
     def is_ready(self) -> bool:
+        """Whether `/readyz` reports that the API server is ready."""
         return self.readyz == "ok"
 
     @property
     def is_asked(self) -> bool:
-        """Whether it has answered more than `/readyz`."""
+        """Whether the API server is ready and also responded to the other requests."""
         return self.is_ready and not self.unasked and not self.fault
 
     def with_renewals_of(self, earlier: ApiAnswers) -> ApiAnswers:
-        """These answers with the renewals that an earlier look has seen: a look `without_watch` sees none."""
+        """Return a copy with the lease renewals from an earlier query, for use after a query that did not watch."""
         return self.model_copy(update={"renewed": earlier.renewed})
 
 
-# --- the question -------------------------------------------------------------------------------------------
+# --- Queries ------------------------------------------------------------------------------------------------
 
 
 def api_looks(plan: Plan) -> dict[str, Script]:
-    """The look at each host with an API server: those that the plan itself waits for. None for a plan that restores
-    nothing."""
+    """Return the query for each host whose API server the plan waits for.
+
+    The result is empty unless the plan is a restore or a rollback.
+    """
     if plan.kind not in ("restore", "rollback"):
         return {}
-    barriers = [plan.phase(name) for name in (PhaseName.START, PhaseName.API)]
-    asked = [look for it in barriers if it and it.barrier for look in it.barrier.looks]
+    phases = [plan.phase(name) for name in (PhaseName.START, PhaseName.API)]
+    barrier_queries = [query for phase in phases if phase and phase.barrier for query in phase.barrier.looks]
     return {
-        look.host: _look(plan, look.host, look.call)
-        for look in asked
-        if isinstance(look.call, Script) and look.call.file == API_READY
+        query.host: _api_query(plan, query.host, query.call)
+        for query in barrier_queries
+        if isinstance(query.call, Script) and query.call.file == API_READY
     }
 
 
-def _look(plan: Plan, host: str, ready: Script) -> Script:
+def _api_query(plan: Plan, host: str, ready_check: Script) -> Script:
     paths = plan.inventory.host(host).paths
     values: dict[str, str | tuple[str, ...]] = {
         "state": paths.state,
         "run": plan.run,
-        "port": ready.values["port"],
-        "addresses": " ".join(ready.values["addresses"]),
+        "port": ready_check.values["port"],
+        "addresses": " ".join(ready_check.values["addresses"]),
         "kubeconfig": paths.kubeconfig,
         "seconds": str(int(RENEWAL_S)),
         "resources": tuple(sorted(filter(None, map(served_as, expected_counts(plan))))),
@@ -99,44 +109,46 @@ def _look(plan: Plan, host: str, ready: Script) -> Script:
     return Script(file="observe/api.sh", values=values, timeout_s=SERVED_LOOK_S)
 
 
-def without_watch(look: Script) -> Script:
-    """The same look, except that it waits for no renewal."""
-    return look.model_copy(update={"values": {**look.values, "seconds": "0"}})
+def without_watch(query: Script) -> Script:
+    """Return a copy of the query that does not wait for lease renewals."""
+    return query.model_copy(update={"values": {**query.values, "seconds": "0"}})
 
 
 def expected_counts(plan: Plan) -> dict[str, int]:
-    """The snapshot's objects by resource, without what nobody can expect to stay the same."""
+    """Return the snapshot's object count for each resource whose count is expected to stay the same."""
     counts = plan.cost.counts if plan.cost and plan.kind == "restore" else ()
-    hidden = SELF_WRITTEN | NOT_SERVED
-    return {row.resource: row.snapshot for row in counts if row.resource not in hidden and row.snapshot}
+    ignored = SELF_WRITTEN | NOT_SERVED
+    return {row.resource: row.snapshot for row in counts if row.resource not in ignored and row.snapshot}
 
 
-# --- the answers --------------------------------------------------------------------------------------------
+# --- Responses ----------------------------------------------------------------------------------------------
 
 FACTS = {"observe/api.sh": "controller_manager counts nodes readyz renewed scheduler unasked"}
 
 
-def read_api(host: str, printed: str) -> ApiAnswers:
-    """Parse one host's answers; unreadable parts are left out."""
-    facts = parse_facts(printed)
-    found = ApiAnswers(host=host, readyz=_failing(facts.get("readyz", "")), unasked=facts.get("unasked", "").strip())
-    if not found.is_ready or found.unasked:
-        return found
+def read_api(host: str, output: str) -> ApiAnswers:
+    """Parse the output of `observe/api.sh` on one host. Unreadable parts are left out."""
+    facts = parse_facts(output)
+    responses = ApiAnswers(
+        host=host, readyz=_readyz_summary(facts.get("readyz", "")), unasked=facts.get("unasked", "").strip()
+    )
+    if not responses.is_ready or responses.unasked:
+        return responses
     body, _, status = facts.get("nodes", "").rstrip().rpartition("\n")
-    nodes = _nodes(body)
+    nodes = _node_statuses(body)
     if status != "200" or nodes is None:
-        return found.model_copy(update={"fault": f"no list of nodes (HTTP {status or '000'})"})
+        return responses.model_copy(update={"fault": f"no list of nodes (HTTP {status or '000'})"})
     leases = {"kube-controller-manager": facts.get("controller_manager"), "kube-scheduler": facts.get("scheduler")}
     leaders = {}
     for name, text in leases.items():
         try:
-            leaders[name] = None if text is None else _revision(text)
+            leaders[name] = None if text is None else _lease_revision(text)
         except LookupError:
-            return found.model_copy(update={"fault": f"no answer about the lease of {name}"})
-    return found.model_copy(
+            return responses.model_copy(update={"fault": f"cannot read the lease of {name}"})
+    return responses.model_copy(
         update={
-            "counts": dict(_counts(facts.get("counts", ""))),
-            "errors": dict(_errors(facts.get("counts", ""))),
+            "counts": dict(_object_counts(facts.get("counts", ""))),
+            "errors": dict(_list_errors(facts.get("counts", ""))),
             "renewed": tuple(facts.get("renewed", "").split()),
             "nodes": nodes,
             "leaders": leaders,
@@ -144,14 +156,20 @@ def read_api(host: str, printed: str) -> ApiAnswers:
     )
 
 
-def _failing(readyz: str) -> str:
-    """`ok`, or the checks that fail: k8s.io/apiserver v0.34 pkg/server/healthz/healthz.go marks them with [-]."""
+def _readyz_summary(readyz: str) -> str:
+    """Reduce the response of `/readyz` to `ok` or to the checks that fail.
+
+    k8s.io/apiserver v0.34 pkg/server/healthz/healthz.go marks a failing check with `[-]`.
+    """
     failing = [line.removeprefix("[-]") for line in readyz.splitlines() if line.startswith("[-]")]
     return "; ".join(failing) or readyz.strip()
 
 
-def _nodes(body: str) -> dict[str, str] | None:
-    """Name and status of each Node, from a Table: pkg/printers/internalversion/printers.go, printNode."""
+def _node_statuses(body: str) -> dict[str, str] | None:
+    """Return the status of each Node in a Table response, or None if the response is not such a table.
+
+    The columns are defined in Kubernetes' pkg/printers/internalversion/printers.go, printNode.
+    """
     with suppress(ValueError, KeyError, TypeError, IndexError, RecursionError):
         table = json.loads(body)
         columns = [column["name"] for column in table["columnDefinitions"]]
@@ -160,21 +178,21 @@ def _nodes(body: str) -> dict[str, str] | None:
     return None
 
 
-def _counts(text: str) -> Iterable[tuple[str, int | None]]:
+def _object_counts(text: str) -> Iterable[tuple[str, int | None]]:
     for line in text.splitlines():
         resource, status, number = (*line.split(" "), "", "")[:3]
         yield resource, to_int(number, None) if status == "200" else None
 
 
-def _errors(text: str) -> Iterable[tuple[str, str]]:
+def _list_errors(text: str) -> Iterable[tuple[str, str]]:
     for line in text.splitlines():
         resource, status, _, message = (*line.split(" ", 3), "", "", "")[:4]
         if status not in ("200", "404"):  # only 404 means that no API serves it
             yield resource, printable(f"HTTP {status or '000'} {message}".strip()[:220])
 
 
-def _revision(body: str) -> int | None:
-    """Return the revision of the lease in an answer; None if there is no such lease. Raises LookupError."""
+def _lease_revision(body: str) -> int | None:
+    """Return the revision of the lease in a response, or None if there is no such lease. Raises LookupError."""
     lease = single_object(body)
     try:
         return None if lease is None else int(lease["metadata"]["resourceVersion"])
@@ -183,18 +201,18 @@ def _revision(body: str) -> int | None:
 
 
 def single_object(body: str) -> dict[str, Any] | None:
-    """Return the object in an API server's list of one, with its kind; None if the list is empty.
+    """Return the only object in an API server's list response, with its kind, or None if the list is empty.
 
-    The scripts in plans of earlier releases ask for the object itself, so that is accepted too. Raises LookupError for
-    a refusal, and for anything that is not an object.
+    The scripts in plans of earlier releases request the object itself, so a bare object is accepted too. Raises
+    LookupError if the API server rejected the request, or if the response is not an object.
     """
     try:
-        answer = json.loads(body)
-        kind = answer["kind"]
+        response = json.loads(body)
+        kind = response["kind"]
         if kind == "Status":
-            raise LookupError(printable(f"the API server says: {answer.get('message', '')}"[:200]))
+            raise LookupError(printable(f"the API server says: {response.get('message', '')}"[:200]))
         if not kind.endswith("List"):
-            return dict(answer)
-        return {**answer["items"][0], "kind": kind.removesuffix("List")} if answer["items"] else None
+            return dict(response)
+        return {**response["items"][0], "kind": kind.removesuffix("List")} if response["items"] else None
     except (ValueError, TypeError, AttributeError, RecursionError) as error:
-        raise LookupError("the API server's answer is not an object") from error
+        raise LookupError("the API server's response is not an object") from error

@@ -1,8 +1,8 @@
-"""What a restored cluster holds, in addition to the proof that it was restored: the start of a run's report.
+"""Collect evidence of what a restored cluster contains. It supplements the proof in the run's report.
 
-Pure: from each member's answers (`templates/host/observe/contents.sh`) and the live keys to values. Only keys and
-revisions are read, never the contents of objects: if a lease's revision is not newer than the snapshot's, the lease
-was not renewed since.
+The inputs are each member's output of `templates/host/observe/contents.sh` and the list of live keys. Only keys and
+revisions are read, never the contents of objects. A lease whose revision is not newer than the snapshot's has not been
+renewed since the restore.
 """
 
 from __future__ import annotations
@@ -35,10 +35,13 @@ _ALARM = re.compile(r"alarm:(\w+)")
 
 
 class MemberEvidence(Frozen):
-    """The evidence of one member.
+    """What one member reports after the restore. Numbers that it did not report are null.
 
-    Numbers are None if the member did not report them. ``hash_kv`` is at the restored revision: the answer now,
-    or the one from the proof. ``id_predicted`` is from the plan.
+    Attributes:
+        id_predicted: The member id that the plan predicted.
+        hash_kv: The HashKV at the restored revision, from the latest query or else from the proof.
+        keys_then: The number of keys at the restored revision.
+        keys_now: The number of keys at the member's newest revision.
     """
 
     host: str
@@ -55,7 +58,10 @@ class MemberEvidence(Frozen):
 
 
 class ResourceEvidence(Frozen):
-    """Objects of one resource. ``before`` is None if no member answered when the plan was made."""
+    """The object counts of one resource before the restore, in the snapshot, and now.
+
+    ``before`` is null if no member responded when the plan was made.
+    """
 
     resource: str
     before: int | None
@@ -64,18 +70,21 @@ class ResourceEvidence(Frozen):
 
     @property
     def is_steady(self) -> bool:
+        """Whether all known counts are equal."""
         return self.before in (None, self.snapshot) and self.now == self.snapshot
 
 
 class StaleKind(StrEnum):
+    """The kinds of object that can be stale after a restore."""
+
     NODE = "node"
     API_SERVER = "API server"
 
 
 class Stale(Frozen):
-    """Something that the snapshot brought back and nothing has renewed since.
+    """A node or an API server that the snapshot brought back, and whose lease has not been renewed since.
 
-    ``command`` removes it, on ``host`` or, if that is empty, on any machine with kubectl.
+    ``command`` removes it. The command must run on ``host`` or, if that is empty, on any machine with kubectl.
     """
 
     kind: StaleKind
@@ -85,9 +94,12 @@ class Stale(Frozen):
 
 
 class Evidence(Frozen):
-    """The evidence of a run. ``revision`` is that of every member right after the restore.
+    """What the cluster contains after a restore.
 
-    ``snapshot_keys`` counts the file's live keys; ``missing`` says what was unreadable.
+    Attributes:
+        revision: The revision of every member right after the restore.
+        snapshot_keys: The number of live keys in the snapshot file.
+        missing: Descriptions of what could not be read.
     """
 
     revision: int
@@ -99,7 +111,7 @@ class Evidence(Frozen):
 
 
 def holds_look(etcd: EtcdConfig, revision: int) -> Script:
-    """Return the look that asks a member what it holds, now and at the restored revision."""
+    """Return the query that asks a member for its hash and key count, both now and at the restored revision."""
     values = peer_values(etcd) | client_values(etcd) | {"revision": str(revision)}
     return Script(file="observe/contents.sh", values=values, timeout_s=HOLDS_S)
 
@@ -108,47 +120,48 @@ FACTS = {"observe/contents.sh": "hashkv hashkv_now keys_now keys_then status"}
 
 
 def read_member(
-    fact: MasterFacts, printed: str, restored: Restored, ids: ClusterIds, proof: Proof | None
+    master: MasterFacts, output: str, restored: Restored, ids: ClusterIds, proof: Proof | None
 ) -> MemberEvidence:
-    """Parse one member's answers.
+    """Parse one member's output of `observe/contents.sh`.
 
-    ``ids`` are the ids that the plan predicts; ``proof`` is None if an earlier attempt proved the restore.
+    ``ids`` are the ids that the plan predicts. ``proof`` is None if an earlier attempt proved the restore.
     """
-    facts = {name: parse_http(text).body for name, text in parse_facts(printed).items()}
-    status = _status(facts.get("status", ""))
-    then, now = _hash(facts.get("hashkv", "")), _hash(facts.get("hashkv_now", ""))
-    newest = then or now
-    hash_kv = proof.members[fact.host].hash_kv if proof and fact.host in proof.members else None
-    if then and then.compacted_revision == restored.compacted_revision:  # otherwise the hashes are not comparable
-        hash_kv = then.hash_kv
+    facts = {name: parse_http(text).body for name, text in parse_facts(output).items()}
+    status = _status_or_none(facts.get("status", ""))
+    restored_hash, current_hash = _hash_or_none(facts.get("hashkv", "")), _hash_or_none(facts.get("hashkv_now", ""))
+    reported = restored_hash or current_hash
+    hash_kv = proof.members[master.host].hash_kv if proof and master.host in proof.members else None
+    # Hashes are comparable only if both stores were compacted at the same revision.
+    if restored_hash and restored_hash.compacted_revision == restored.compacted_revision:
+        hash_kv = restored_hash.hash_kv
     return MemberEvidence(
-        host=fact.host,
-        member=fact.member,
+        host=master.host,
+        member=master.member,
         id=status.member_id if status else "",
-        id_predicted=ids.members.get(fact.member, ""),
+        id_predicted=ids.members.get(master.member, ""),
         version=status.version if status else "",
-        revision=newest.revision if newest else None,
-        compacted_revision=newest.compacted_revision if newest else None,
+        revision=reported.revision if reported else None,
+        compacted_revision=reported.compacted_revision if reported else None,
         hash_kv=hash_kv,
-        keys_then=_count(facts.get("keys_then", "")),
-        keys_now=_count(facts.get("keys_now", "")),
+        keys_then=_count_or_none(facts.get("keys_then", "")),
+        keys_now=_count_or_none(facts.get("keys_now", "")),
         alarms=tuple(_ALARM.findall(" ".join(status.errors))) if status else (),
     )
 
 
-def _status(body: str) -> Status | None:
+def _status_or_none(body: str) -> Status | None:
     with suppress(AnswerError):
         return parse_status(body)
     return None
 
 
-def _hash(body: str) -> HashKv | None:
+def _hash_or_none(body: str) -> HashKv | None:
     with suppress(AnswerError):
         return parse_hash_kv(body)
     return None
 
 
-def _count(body: str) -> int | None:
+def _count_or_none(body: str) -> int | None:
     with suppress(AnswerError):
         return parse_range(body).count
     return None
@@ -156,7 +169,7 @@ def _count(body: str) -> int | None:
 
 @dataclass(slots=True)
 class Census:
-    """Counts the live keys by resource, and records which leases were renewed after the snapshot's revision."""
+    """A counter of the live keys by resource, which also records when each node and API server renewed its lease."""
 
     prefix: str
     snapshot_revision: int
@@ -167,21 +180,21 @@ class Census:
     _names: Names = field(default_factory=Names)
 
     def add(self, key: bytes, mod_revision: int) -> None:
-        """Count a live key. Raises ``AnswerError`` if names take too much memory."""
-        found = read_key(self.prefix.encode(), key)
-        is_lease = (found.resource, found.namespace) == (_LEASES, _NODE_LEASES)
-        if is_lease or found.resource in (NODES, MASTERS) or found.resource not in self._counts:
-            self._names.keep(found.resource + found.name, _ROW_BYTES)
-        self._counts[found.resource] += 1
-        if found.resource == NODES:
-            self._nodes.append(found.name)
-        elif found.resource == MASTERS:
-            self._api_servers[found.name] = mod_revision
+        """Count a live key. Raises ``AnswerError`` if the recorded names take too much memory."""
+        object_key = read_key(self.prefix.encode(), key)
+        is_lease = (object_key.resource, object_key.namespace) == (_LEASES, _NODE_LEASES)
+        if is_lease or object_key.resource in (NODES, MASTERS) or object_key.resource not in self._counts:
+            self._names.keep(object_key.resource + object_key.name, _ROW_BYTES)
+        self._counts[object_key.resource] += 1
+        if object_key.resource == NODES:
+            self._nodes.append(object_key.name)
+        elif object_key.resource == MASTERS:
+            self._api_servers[object_key.name] = mod_revision
         elif is_lease:
-            self._node_leases[found.name] = mod_revision
+            self._node_leases[object_key.name] = mod_revision
 
     def resources(self, planned: tuple[ResourceCount, ...]) -> tuple[ResourceEvidence, ...]:
-        """Return every resource that exists in the snapshot, existed when the plan was made, or exists now."""
+        """Return the counts of each resource that is in the snapshot, existed when the plan was made, or exists now."""
         before = {row.resource: row for row in planned}
         compared = any(row.live is not None for row in planned)
         rows = []
@@ -191,14 +204,15 @@ class Census:
         return tuple(rows)
 
     def stale(self, host: str, etcd: EtcdConfig) -> tuple[Stale, ...]:
-        """Return the nodes and API servers that gave no sign of life since the restore. ``host`` has etcdctl.
+        """Return the nodes and API servers that have not renewed their lease since the restore.
 
-        If there are no node leases, as before Kubernetes 1.14, nothing is known about the nodes.
+        ``host`` is a master with etcdctl, on which the suggested commands can run. If the cluster has no node leases,
+        as before Kubernetes 1.14, no node is reported.
         """
-        dead = [name for name in self._nodes if self._node_leases.get(name, 0) <= self.snapshot_revision]
+        not_renewed = [name for name in self._nodes if self._node_leases.get(name, 0) <= self.snapshot_revision]
         nodes = tuple(
             Stale(kind=StaleKind.NODE, name=name, host="", command=shell_line(("kubectl", "delete", "node", name)))
-            for name in sorted(dead)
+            for name in sorted(not_renewed)
             if self._node_leases
         )
         tls = etcd.client_tls

@@ -1,8 +1,8 @@
-"""Comparison of several members' answers to HashKV. Pure.
+"""Compare the HashKV values of several members.
 
-Each member answers twice: at its newest revision, and at the last round number up to it
-(`templates/host/lib/hashkv.sh`). While clients write, members are rarely asked at the same newest revision; the round
-number is the same for all.
+Each member reports two hashes: one at its newest revision, and one at that revision rounded down
+(`templates/host/lib/hashkv.sh`). While clients are writing, the members are rarely queried at the same newest
+revision, but the rounded revision is the same for all.
 """
 
 from __future__ import annotations
@@ -15,28 +15,34 @@ from orchestrator.core.model.proof import Proof
 from orchestrator.etcd.members import AnswerError, HashKv, parse_hash_kv
 
 
-def read_hashes(*answers: tuple[str, int]) -> tuple[HashKv, ...]:
-    """Parse the answers that contain a hash.
+def read_hashes(*responses: tuple[str, int]) -> tuple[HashKv, ...]:
+    """Parse HashKV responses, and skip those that contain no hash.
 
-    Each comes with the revision that was asked for, 0 for the newest: the header always has the newest revision,
-    whichever was asked for (etcd 3.5, server/etcdserver/corrupt.go, hashKVHandler).
+    Each response is paired with the revision that was requested, or 0 for the newest. The response itself does not say:
+    its header always has the newest revision (etcd 3.5, server/etcdserver/corrupt.go, hashKVHandler).
     """
-    found = []
-    for body, asked in answers:
+    hashes = []
+    for body, requested_revision in responses:
         with suppress(AnswerError):
-            answer = parse_hash_kv(body)
-            found.append(answer.model_copy(update={"revision": asked or answer.revision}))
-    return tuple(found)
+            response = parse_hash_kv(body)
+            hashes.append(response.model_copy(update={"revision": requested_revision or response.revision}))
+    return tuple(hashes)
 
 
 def judge_hashes(hashes: Mapping[str, tuple[HashKv, ...]], cluster_id: str) -> ProbeVerdict:
-    """Judge whether all members have one hash. Hashes are comparable at one revision, after one compaction."""
-    by_host = {host: {(it.revision, it.compacted_revision): it.hash_kv for it in mine} for host, mine in hashes.items()}
-    common = set.intersection(*(set(mine) for mine in by_host.values()))
+    """Judge whether all members have the same hash.
+
+    Hashes are comparable only if both their revision and their compacted revision are equal.
+    """
+    by_host = {
+        host: {(entry.revision, entry.compacted_revision): entry.hash_kv for entry in host_hashes}
+        for host, host_hashes in hashes.items()
+    }
+    common = set.intersection(*(set(host_hashes) for host_hashes in by_host.values()))
     if not common:
         return ProbeVerdict(Answer.NO, dict.fromkeys(hashes, "not yet at the others' revision"))
     revision, compacted = max(common)
-    values = {host: mine[revision, compacted] for host, mine in by_host.items()}
+    values = {host: host_hashes[revision, compacted] for host, host_hashes in by_host.items()}
     if len(set(values.values())) > 1:
         reasons = {host: f"its HashKV at revision {revision} is {value}" for host, value in values.items()}
         return ProbeVerdict(Answer.NO, reasons)

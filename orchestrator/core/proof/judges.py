@@ -1,6 +1,6 @@
-"""Judges: pure functions from a probe's answers to a verdict.
+"""Judges: functions that turn the output of a probe's queries into a verdict.
 
-An exit status does not count if a look at the host can say more.
+Where a query can inspect the host's state, that state counts rather than a step's exit status.
 """
 
 from __future__ import annotations
@@ -23,40 +23,45 @@ from orchestrator.kubernetes.nodes import read_lease, read_node
 
 
 def judge(probe: Probe, outputs: Sequence[Output], *, hashed: bool = True) -> ProbeVerdict:
-    """Return the verdict on a probe; ``outputs`` are the answers to its looks, in the same order."""
-    answers = [(look.host, output) for look, output in zip(probe.looks, outputs, strict=True)]
-    if probe.judge is Judge.NODE:  # the answers of some masters are enough
-        return _judge_node(answers)
-    silent = {host: _failure(output) for host, output in answers if output.failure}
-    if silent:
-        slow = tuple(host for host, output in answers if output.failure is Failure.TIMEOUT)
-        return ProbeVerdict(Answer.UNKNOWN, silent, slow=slow)
+    """Return the verdict on a probe. ``outputs`` are the results of its queries, in the same order.
+
+    ``hashed`` is passed on to ``judge_equal``.
+    """
+    host_outputs = [(query.host, output) for query, output in zip(probe.looks, outputs, strict=True)]
+    if probe.judge is Judge.NODE:  # this judge does not need a response from every master
+        return _judge_node(host_outputs)
+    unreachable = {host: _describe_failure(output) for host, output in host_outputs if output.failure}
+    if unreachable:
+        slow = tuple(host for host, output in host_outputs if output.failure is Failure.TIMEOUT)
+        return ProbeVerdict(Answer.UNKNOWN, unreachable, slow=slow)
     if probe.judge is Judge.EXIT:
-        return _judge_exit(answers)
+        return _judge_exit(host_outputs)
     if probe.judge is Judge.EQUAL:
-        return judge_equal({host: read_answers(output.text) for host, output in answers}, probe.expect, hashed=hashed)
+        return judge_equal(
+            {host: read_answers(output.text) for host, output in host_outputs}, probe.expect, hashed=hashed
+        )
     expected = Restored.of_texts(probe.expect)
-    shown = {host: read_shown(output) for host, output in answers}
+    members = {host: read_shown(output) for host, output in host_outputs}
     if probe.judge is Judge.MEMBER:
-        (host,) = shown
-        return judge_member(host, shown[host], expected)
-    return judge_together(shown, expected)
+        (host,) = members
+        return judge_member(host, members[host], expected)
+    return judge_together(members, expected)
 
 
-def _failure(output: Output) -> str:
+def _describe_failure(output: Output) -> str:
     return f"{output.failure}: {output.detail}" if output.detail else str(output.failure)
 
 
-def _judge_exit(answers: list[tuple[str, Output]]) -> ProbeVerdict:
+def _judge_exit(host_outputs: list[tuple[str, Output]]) -> ProbeVerdict:
     reasons = {
         host: output.text.strip() or output.stderr.decode("utf-8", "replace").strip() or "not yet"
-        for host, output in answers
+        for host, output in host_outputs
         if output.exit_code != 0
     }
     if not reasons:
         return ProbeVerdict(Answer.YES)
-    broken = any(output.exit_code not in (0, 1) for _, output in answers)
-    return ProbeVerdict(Answer.UNKNOWN if broken else Answer.NO, reasons)
+    has_error = any(output.exit_code not in (0, 1) for _, output in host_outputs)
+    return ProbeVerdict(Answer.UNKNOWN if has_error else Answer.NO, reasons)
 
 
 FACTS = {
@@ -81,67 +86,71 @@ def read_shown(output: Output) -> Shown:
         witnessed=facts.get("witnessed", ""),
         hashkv_round=parse_http(facts.get("hashkv_round", "")).body,
         round_revision=to_int(facts.get("round", "")),
-        members=_members(members.body),
+        members=_member_ids(members.body),
         last_words=facts.get("last_words", ""),
     )
 
 
-def _members(answer: str) -> frozenset[str]:
-    """Read the ids of the members; empty if there is no such answer."""
+def _member_ids(body: str) -> frozenset[str]:
+    """Return the ids in a member list, or an empty set if the response is not one."""
     try:
-        return frozenset(member.id for member in parse_members(answer))
+        return frozenset(member.id for member in parse_members(body))
     except AnswerError:
         return frozenset()
 
 
-def _judge_node(answers: list[tuple[str, Output]]) -> ProbeVerdict:
-    """Judge a worker: its own look comes first and prints its start time; then the masters' looks at its lease."""
-    worker, restarted = answers[0]
-    if restarted.failure:
+def _judge_node(host_outputs: list[tuple[str, Output]]) -> ProbeVerdict:
+    """Judge whether a worker has restarted and its Node is back.
+
+    The first output is the worker's own and ends with its start time. The others are the masters' queries of the
+    worker's Node and lease.
+    """
+    worker, worker_output = host_outputs[0]
+    if worker_output.failure:
         return ProbeVerdict(Answer.NO, {worker: "no answer yet"})
-    if restarted.exit_code != 0:
-        return ProbeVerdict(Answer.NO, {worker: restarted.text.strip() or "not restarted yet"})
-    since = to_int((restarted.text.split() or [""])[-1])
-    if not since:
-        return ProbeVerdict(Answer.NO, {worker: "it does not say when it was restarted"})
+    if worker_output.exit_code != 0:
+        return ProbeVerdict(Answer.NO, {worker: worker_output.text.strip() or "not restarted yet"})
+    restarted_at_s = to_int((worker_output.text.split() or [""])[-1])
+    if not restarted_at_s:
+        return ProbeVerdict(Answer.NO, {worker: "it did not report when it was restarted"})
     reasons, faults = [], []
-    for _, output in answers[1:]:
+    for _, output in host_outputs[1:]:
         try:
-            reasons += [] if output.failure else [_node_reason(output, since)]
+            reasons += [] if output.failure else [_node_pending_reason(output, restarted_at_s)]
         except (AnswerError, ObjectError, LookupError) as error:  # a host that cannot read the Node has no vote
             faults.append(f"cannot read its Node: {error}")
-    if 2 * reasons.count("") > len(reasons):  # no master alone decides that the next workers may restart
+    if 2 * reasons.count("") > len(reasons):  # a majority, so that no single master lets the next workers restart
         return ProbeVerdict(Answer.YES)
     return ProbeVerdict(Answer.NO, {worker: next(filter(None, (*reasons, *faults)), "no master knows its Node")})
 
 
-def _node_reason(output: Output, since: int) -> str:
-    """Return why that Node is not back; empty if it is. Raises AnswerError, ObjectError or LookupError.
+def _node_pending_reason(output: Output, restarted_at_s: int) -> str:
+    """Return why the Node is not back yet, or an empty string. Raises AnswerError, ObjectError or LookupError.
 
-    ``since`` is in seconds since 1970 by the worker's own clock, like the lease's renewal.
+    ``restarted_at_s`` is in seconds since 1970 by the worker's own clock, which also dates the lease's renewals.
     """
     facts = parse_facts(output.text)
-    lease = read_lease(_listed(facts.get("served_lease", "")) or _value(facts.get("leases", "")))
-    node = read_node(_listed(facts.get("served_node", "")) or _value(facts.get("minions", "")))
-    if lease.renewed_at_utc is None or lease.renewed_at_utc.timestamp() < since:
+    lease = read_lease(_object_from_api(facts.get("served_lease", "")) or _object_from_etcd(facts.get("leases", "")))
+    node = read_node(_object_from_api(facts.get("served_node", "")) or _object_from_etcd(facts.get("minions", "")))
+    if lease.renewed_at_utc is None or lease.renewed_at_utc.timestamp() < restarted_at_s:
         return "its Node's lease was not renewed since the restart"
     if node.ready != "True":
         return "its Node is not Ready"
     return ""
 
 
-def _listed(answer: str) -> bytes:
-    """Return the object in an API server's answer; empty without an answer. Raises LookupError."""
-    if not answer.strip():
+def _object_from_api(response: str) -> bytes:
+    """Return the object in an API server's response, or no bytes if there was no response. Raises LookupError."""
+    if not response.strip():
         return b""
-    found = single_object(answer)
-    if found is None:
+    api_object = single_object(response)
+    if api_object is None:
         raise LookupError("the API server does not have it")
-    return json.dumps(found).encode()
+    return json.dumps(api_object).encode()
 
 
-def _value(answer: str) -> bytes:
-    found: Range = parse_range(parse_http(answer).body)
-    if not found.kvs:
+def _object_from_etcd(response: str) -> bytes:
+    key_range: Range = parse_range(parse_http(response).body)
+    if not key_range.kvs:
         raise LookupError("not found in etcd")
-    return bytes(found.kvs[0].value)
+    return bytes(key_range.kvs[0].value)

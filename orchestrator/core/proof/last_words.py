@@ -1,23 +1,26 @@
-"""Why a member does not answer: the last words of its etcd, if it has ended. Pure."""
+"""Explain why a member does not respond, using the last fatal line in its etcd's log."""
 
 from __future__ import annotations
 
 import re
 
 MOST = 200
-"""Characters of a host's log in one reason."""
-_LINE_MAX = 20_000  # the pattern takes 250 bytes of memory for each character
-_VALUE = r'"{}":"((?:\\.|[^"\\])*)"'
+"""The most characters of a host's log that one reason quotes."""
+_MAX_LINE_CHARS = 20_000  # the pattern takes 250 bytes of memory for each character
+_JSON_STRING_FIELD = r'"{}":"((?:\\.|[^"\\])*)"'
 
 
-def no_answer(last_words: str) -> str:
-    """Say that a member does not answer. ``last_words`` is the newest fatal line of its log; empty if there is none."""
-    why = " ".join(_message(last_words[:_LINE_MAX]).split())
-    return f"etcd has ended: {why[:MOST]}" if why else "no answer on the peer port yet"
+def no_answer(fatal_log_line: str) -> str:
+    """Return the reason to show for a member that does not respond.
+
+    ``fatal_log_line`` is the newest fatal line in the member's log. It is empty if there is none.
+    """
+    message = " ".join(_extract_message(fatal_log_line[:_MAX_LINE_CHARS]).split())
+    return f"etcd has exited: {message[:MOST]}" if message else "no answer on the peer port yet"
 
 
-def _message(line: str) -> str:
-    """The message and the error of a line as etcd writes it: JSON, which Docker wraps in JSON, or plain text."""
+def _extract_message(line: str) -> str:
+    """Extract the message and the error from a log line: JSON, JSON wrapped in Docker's JSON, or plain text."""
     text = re.sub(r"\\(.)", r"\1", line) if '"log":"' in line else line
-    parts = [match[1] for name in ("msg", "error") if (match := re.search(_VALUE.format(name), text))]
+    parts = [match[1] for name in ("msg", "error") if (match := re.search(_JSON_STRING_FIELD.format(name), text))]
     return ": ".join(parts).replace('\\"', '"') or line

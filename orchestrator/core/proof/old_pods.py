@@ -1,6 +1,7 @@
-"""Which pods are older than the restored cluster, and so watch with revisions that it has given to other changes.
+"""Find the pods that were started before the restore.
 
-They matter only without a revision bump: see `core.checks.bump`. Pure; ages, not times, because hosts' clocks differ.
+Such pods still watch with old revisions, which the restored cluster reuses for other changes. This matters only without
+a revision bump; see `core.checks.bump`. The hosts report ages instead of timestamps, because their clocks differ.
 """
 
 from __future__ import annotations
@@ -16,25 +17,29 @@ from orchestrator.core.timeouts import ASKED_WITHIN_S, LOOK_S
 from orchestrator.errors import suggest_command
 
 END_OLD_PODS = suggest_command("restart-workers", "--restart", "pods")
-"""The command that ends them."""
+"""The command that restarts the old pods."""
 
 FACTS = {"observe/pods.sh": "pods restored"}
 
 OldPods = Mapping[str, tuple[str, ...]]
-"""Pods as `NAMESPACE/NAME` by host."""
+"""The old pods as `NAMESPACE/NAME`, by host."""
 
 
 @dataclass(frozen=True, slots=True)
 class Ages:
-    """How many seconds ago a run started etcd or the API server on a host, None if none did; and each container of a
-    pod, by the pod's name."""
+    """The ages that one host reports, in seconds.
+
+    Attributes:
+        restored_s: How long ago a run started etcd or the API server on this host, or None if no run did.
+        containers: The pod name and the age of each container.
+    """
 
     restored_s: int | None
     containers: tuple[tuple[str, int], ...]
 
 
 def looks_at_pods(plan: Plan) -> dict[str, Script]:
-    """The look at every host of a run after which old watches are blind; none after another run."""
+    """Return the query for each host if the run leaves old watches stale, and no queries otherwise."""
     if plan.kind not in ("restore", "rollback") or plan.bump:
         return {}
     hosts = (*plan.inventory.stopped, *plan.inventory.workers)
@@ -53,14 +58,15 @@ def read_ages(text: str) -> Ages:
     return Ages(to_int(facts.get("restored", ""), None), containers)
 
 
-def find_old_pods(answers: Mapping[str, Ages]) -> OldPods:
-    """The pods with a container that is older than the first restored master."""
-    restored_s = max((it.restored_s for it in answers.values() if it.restored_s is not None), default=None)
+def find_old_pods(ages_by_host: Mapping[str, Ages]) -> OldPods:
+    """Return the pods that have a container that started before the first master was restored."""
+    restored_s = max((ages.restored_s for ages in ages_by_host.values() if ages.restored_s is not None), default=None)
     if restored_s is None:
         return {}
-    # Hosts are not asked at the same moment. What began that short a time before has found no API server any more.
+    # The hosts are not queried at the same moment, so allow a margin. A container that started within this margin
+    # cannot have reached the old API servers, which were already down.
     old = {
-        host: tuple(sorted({name for name, age_s in it.containers if age_s > restored_s + ASKED_WITHIN_S}))
-        for host, it in answers.items()
+        host: tuple(sorted({name for name, age_s in ages.containers if age_s > restored_s + ASKED_WITHIN_S}))
+        for host, ages in ages_by_host.items()
     }
     return {host: names for host, names in old.items() if names}

@@ -1,13 +1,17 @@
-"""The proof that a member was restored. Pure: from one host's output to a verdict.
+"""Prove that the members were restored from the snapshot.
 
-A cluster that ignored the restore is healthy, has a quorum and agrees with itself, so health proves nothing here.
-What counts for each member: (a) its HashKV at the snapshot's last revision equals the one computed from the
-snapshot file; (b) its raft log is new: no file of the old data is still in use. For all members together: (c) one
-cluster id, equal hashes, a quorum; (d) nothing is left that would restore again at the next start.
+Health proves nothing here: a cluster that ignored the restore is also healthy, has a quorum and agrees with itself.
+Each member must pass two checks:
 
-If a member starts late, the API servers may have compacted already: then it can never show its hash at the
-snapshot's revision. Its data follows from the other members': with (b), and equal to a member that has shown (a),
-it holds the same data, because a HashKV covers every key and everything that raft has added since.
+- Its HashKV at the snapshot's last revision equals the one computed from the snapshot file.
+- Its raft log is new: it uses no file of the old data.
+
+Together, the members must have one cluster id, equal hashes and a quorum, and nothing may be left that would trigger
+another restore at the next start.
+
+A member that starts late may find that the API servers have already compacted the snapshot's revision, so it can never
+report its hash at that revision. It is still proven if its raft log is new and its current hash equals that of a member
+that passed both checks, because a HashKV covers every key and everything that raft has added since.
 """
 
 from __future__ import annotations
@@ -24,12 +28,22 @@ from orchestrator.etcd.members import AnswerError, HashKv, parse_hash_kv, parse_
 
 @dataclass(frozen=True, slots=True)
 class Shown:
-    """The output of ``templates/host/start/is_restored.sh`` on one host: HTTP bodies, and files as lines of numbers.
+    """The output of ``templates/host/start/is_restored.sh`` on one host.
 
-    ``hashkv`` is the answer for the snapshot's revision, ``hashkv_now`` for the member's newest, ``witnessed`` for
-    the snapshot's revision directly after the start, if it was recorded. ``hashkv_round`` is the answer for
-    ``round_revision``, asked for comparison with the others if the snapshot's revision is refused. ``members`` are the
-    ids of its cluster's members. ``last_words`` is the line in which etcd says why it has ended, if it has.
+    The hash and health fields are HTTP response bodies. File lists have a `device inode birth size path` line per file.
+
+    Attributes:
+        hashkv: The HashKV at the snapshot's revision.
+        hashkv_now: The HashKV at the member's newest revision.
+        files: The member's current data files.
+        old_files: The member's data files before the restore.
+        armed: The files that would trigger another restore at the next start.
+        hashkv_at_start: The HashKV at the snapshot's revision, if it was recorded right after the member started.
+        hashkv_round: The HashKV at ``round_revision``. If etcd refuses the snapshot's revision, the script requests
+            this hash, so that the member can be compared with the others.
+        round_revision: The member's newest revision, rounded down so that all members use the same one.
+        members: The ids of all members of this member's cluster.
+        fatal_log_line: The log line in which etcd says why it exited, if it did.
     """
 
     hashkv: str
@@ -46,54 +60,57 @@ class Shown:
     last_words: str = ""
 
 
-def judge_member(host: str, shown: Shown, expected: Restored) -> ProbeVerdict:
-    """Judge (a) and (b) for one member. If it is too late for (a), the verdict has a ``late_reason`` and no proof."""
+def judge_member(host: str, member: Shown, expected: Restored) -> ProbeVerdict:
+    """Judge whether one member has the snapshot's hash and a new raft log.
+
+    If the snapshot's revision is already compacted, the verdict is yes, but has a ``late_reason`` instead of a proof.
+    """
 
     def verdict(answer: Answer, reason: str) -> ProbeVerdict:
         return ProbeVerdict(answer, {host: reason})
 
-    if not shown.hashkv_now:
-        return verdict(Answer.NO, no_answer(shown.last_words))
-    if not shown.kept:
+    if not member.hashkv_now:
+        return verdict(Answer.NO, no_answer(member.last_words))
+    if not member.kept:
         return verdict(Answer.WRONG, "the list of the old files is missing: its raft log cannot be proven new")
-    if old := old_files(shown.files, shown.kept):
+    if old := old_files(member.files, member.kept):
         return verdict(Answer.WRONG, f"it still runs on the old data ({old[0]}): it ignored the restore")
-    if not has_member_files(shown.files):
-        return verdict(Answer.NO, "its database and its log are not both listed: its raft log cannot be proven new")
-    if expected.cluster_id and shown.cluster_id and shown.cluster_id != expected.cluster_id:
-        what = f"its cluster id is {shown.cluster_id}, but this restore's is {expected.cluster_id}"
-        return verdict(Answer.WRONG, f"{what}: it runs on other data")
+    if not has_member_files(member.files):
+        return verdict(Answer.NO, "its database or its WAL was not found: its raft log cannot be proven new")
+    if expected.cluster_id and member.cluster_id and member.cluster_id != expected.cluster_id:
+        mismatch = f"its cluster id is {member.cluster_id}, but this restore's is {expected.cluster_id}"
+        return verdict(Answer.WRONG, f"{mismatch}: it runs on other data")
     try:
-        newest = parse_hash_kv(shown.hashkv_now)
+        newest = parse_hash_kv(member.hashkv_now)
     except AnswerError as error:
         return verdict(Answer.WRONG, str(error))
     try:
-        hashkv = newest if newest.revision <= expected.revision else _hash_at(shown, expected)
+        hashkv = newest if newest.revision <= expected.revision else _hash_at_snapshot(member, expected)
     except AnswerError as error:
         return ProbeVerdict(Answer.YES, late_reason=str(error))
-    return _judge_hash(host, hashkv, expected, shown.cluster_id)
+    return _judge_hash(host, hashkv, expected, member.cluster_id)
 
 
-def _hash_at(shown: Shown, expected: Restored) -> HashKv:
-    """Return the member's hash at the snapshot's revision. Raises AnswerError if no answer is comparable.
+def _hash_at_snapshot(member: Shown, expected: Restored) -> HashKv:
+    """Return the member's hash at the snapshot's revision. Raises AnswerError if it has no comparable hash.
 
-    The recorded hash counts if the API servers have compacted since: raft has brought the member every later
-    revision.
+    If the API servers have compacted the store, the hash that was recorded at the member's start is used. That is
+    enough, because the member received every later revision through raft.
     """
-    why = ""
-    for answer in (shown.hashkv, shown.witnessed):
+    reason = ""
+    for body in (member.hashkv, member.witnessed):
         try:
-            found = parse_hash_kv(answer)
+            hashkv = parse_hash_kv(body)
         except AnswerError as error:
-            why = why or f"its HashKV at revision {expected.revision} is no longer available: {error}"
+            reason = reason or f"its HashKV at revision {expected.revision} is no longer available: {error}"
             continue
-        if found.compacted_revision == expected.compacted_revision:
-            return found
-        why = why or (
-            f"it was compacted at {found.compacted_revision}, the snapshot at {expected.compacted_revision}: "
+        if hashkv.compacted_revision == expected.compacted_revision:
+            return hashkv
+        reason = reason or (
+            f"it was compacted at {hashkv.compacted_revision}, the snapshot at {expected.compacted_revision}: "
             "their HashKVs cannot be compared"
         )
-    raise AnswerError(why)
+    raise AnswerError(reason)
 
 
 def _judge_hash(host: str, hashkv: HashKv, expected: Restored, cluster_id: str) -> ProbeVerdict:
@@ -106,19 +123,20 @@ def _judge_hash(host: str, hashkv: HashKv, expected: Restored, cluster_id: str) 
     return ProbeVerdict(Answer.YES, proof=Proof(cluster_id, hashkv.revision, hashkv.hash_kv, hashkv.compacted_revision))
 
 
-def old_files(files: str, kept: str) -> tuple[str, ...]:
-    """Return the paths of files that exist now and existed before: the same inode and birth time.
+def old_files(files: str, files_before: str) -> tuple[str, ...]:
+    """Return the paths in ``files`` that are files of the old data: those with the same inode and birth time.
 
-    Both texts have lines `device inode birth size path`. The device number may change at a reboot, so it is
-    ignored. Without birth times (0) the inode decides: the old ones stay in use, as the old data itself or by a link.
-    Database and log may be on two disks, so each is compared with its own kind.
+    Both lists have a `device inode birth size path` line per file. The device number is ignored, because it may change
+    at a reboot. If the file system has no birth times (0), the inode alone decides. That is safe because the old inodes
+    cannot be reused: the old data, or a link to it, keeps them allocated. The database and the WAL may be on different
+    disks, so a file is compared only with old files of its own kind.
     """
-    before = _identities(kept)
-    return tuple(path for identity, path in _identities(files).items() if identity in before)
+    old_identities = _identities(files_before)
+    return tuple(path for identity, path in _identities(files).items() if identity in old_identities)
 
 
 def _identities(files: str) -> dict[tuple[str, str, bool], str]:
-    """Return the paths of database and logs by inode, birth time, and whether it is a log."""
+    """Return the paths of the database and the WAL files, keyed by inode, birth time, and whether it is a WAL file."""
     rows = (line.split(" ", 4) for line in files.splitlines() if line.count(" ") >= 4)
     return {
         (inode, birth, path.endswith(".wal")): path
@@ -128,56 +146,65 @@ def _identities(files: str) -> dict[tuple[str, str, bool], str]:
 
 
 def has_member_files(files: str) -> bool:
-    """Whether the list has a database and a log: an empty or incomplete one proves nothing."""
+    """Return whether the list has both a database and a WAL file. An incomplete list proves nothing."""
     paths = [line.split(" ", 4)[4] for line in files.splitlines() if line.count(" ") >= 4]
     return any(path.endswith("/snap/db") for path in paths) and any(path.endswith(".wal") for path in paths)
 
 
-def judge_together(shown: dict[str, Shown], expected: Restored) -> ProbeVerdict:
-    """Judge (c) and (d) over all members, and (a) and (b) again for each."""
-    verdicts = {host: judge_member(host, answer, expected) for host, answer in shown.items()}
+def judge_together(outputs: dict[str, Shown], expected: Restored) -> ProbeVerdict:
+    """Judge the restored cluster as a whole, and repeat the checks of each member."""
+    verdicts = {host: judge_member(host, member, expected) for host, member in outputs.items()}
     reasons = {host: reason for verdict in verdicts.values() for host, reason in verdict.reasons.items()}
     if any(verdict.answer is Answer.WRONG for verdict in verdicts.values()):
         return ProbeVerdict(Answer.WRONG, reasons)
     if reasons:
         return ProbeVerdict(Answer.NO, reasons)
-    if unknown := [host for host, it in shown.items() if not it.cluster_id]:  # a question that timed out proves nothing
+    # A missing cluster id may only mean that the request timed out, which proves nothing either way.
+    if unknown := [host for host, member in outputs.items() if not member.cluster_id]:
         return ProbeVerdict(Answer.NO, dict.fromkeys(unknown, "it does not list the members of its cluster"))
-    clusters = {answer.cluster_id for answer in shown.values()}
-    if len(clusters) > 1:
-        return ProbeVerdict(Answer.WRONG, dict.fromkeys(shown, f"different cluster ids: {', '.join(sorted(clusters))}"))
-    if all(_healthy(it.health) for it in shown.values()) and len({it.members for it in shown.values()}) > 1:
-        apart = {
-            host: f"its cluster has other members than the others': {len(it.members)}" for host, it in shown.items()
+    cluster_ids = {member.cluster_id for member in outputs.values()}
+    if len(cluster_ids) > 1:
+        reason = f"different cluster ids: {', '.join(sorted(cluster_ids))}"
+        return ProbeVerdict(Answer.WRONG, dict.fromkeys(outputs, reason))
+    all_healthy = all(reports_healthy(member.health) for member in outputs.values())
+    if all_healthy and len({member.members for member in outputs.values()}) > 1:
+        mismatches = {
+            host: f"the masters list different members: this one lists {len(member.members)}"
+            for host, member in outputs.items()
         }
-        return ProbeVerdict(Answer.WRONG, apart)
+        return ProbeVerdict(Answer.WRONG, mismatches)
     late = {host: verdict.late_reason for host, verdict in verdicts.items() if verdict.late_reason}
-    if len(late) == len(shown):
+    if len(late) == len(outputs):
         return ProbeVerdict(Answer.WRONG, late)
-    hashes = {host: _hashes(it, expected) for host, it in shown.items()}
-    cluster_id = clusters.pop()
-    equal = judge_hashes(hashes, cluster_id)  # what each showed after its start does not prove that they still agree
-    reasons = equal.reasons | {host: reason for host, it in shown.items() if (reason := _why_not_yet(it))}
-    if reasons or equal.proof is None:
+    hashes = {host: _hashes(member, expected) for host, member in outputs.items()}
+    cluster_id = cluster_ids.pop()
+    # Compare the current hashes too: the hashes at the start do not prove that the members still agree.
+    comparison = judge_hashes(hashes, cluster_id)
+    reasons = comparison.reasons | {
+        host: reason for host, member in outputs.items() if (reason := _pending_reason(member))
+    }
+    if reasons or comparison.proof is None:
         return ProbeVerdict(Answer.NO, reasons)
-    members = {host: verdict.proof or equal.proof for host, verdict in verdicts.items()}
+    members = {host: verdict.proof or comparison.proof for host, verdict in verdicts.items()}
     return ProbeVerdict(
         Answer.YES, proof=Proof(cluster_id, expected.revision, expected.hash_kv, members=members, late=late)
     )
 
 
-def _hashes(it: Shown, expected: Restored) -> tuple[HashKv, ...]:
-    newest = "" if it.hashkv_now == it.hashkv else it.hashkv_now  # the script asks only once if one answer is enough
-    return read_hashes((it.hashkv, expected.revision), (newest, 0), (it.hashkv_round, it.round_revision))
+def _hashes(member: Shown, expected: Restored) -> tuple[HashKv, ...]:
+    # If one response is enough, the script sends only one request and prints its response for both fields.
+    newest = "" if member.hashkv_now == member.hashkv else member.hashkv_now
+    return read_hashes((member.hashkv, expected.revision), (newest, 0), (member.hashkv_round, member.round_revision))
 
 
-def _why_not_yet(it: Shown) -> str:
-    if it.armed:
-        return f"{it.armed.split()[0]} is still in the data volume"
-    return "" if _healthy(it.health) else "no quorum yet"
+def _pending_reason(member: Shown) -> str:
+    if member.armed:
+        return f"{member.armed.split()[0]} is still in the data volume"
+    return "" if reports_healthy(member.health) else "no quorum yet"
 
 
-def _healthy(health: str) -> bool:
+def reports_healthy(health: str) -> bool:
+    """Return whether a response from etcd's `/health` says that the member is healthy."""
     try:
         return parse_health(health).healthy
     except AnswerError:

@@ -1,4 +1,7 @@
-"""What an API server makes of a rehearsed snapshot: every object is listed, and so decoded and decrypted. Pure."""
+"""Check a rehearsed snapshot with a temporary API server.
+
+The check lists every object, which forces the API server to decode and decrypt it.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +21,7 @@ from orchestrator.kubernetes.contents import Contents
 CLIENT = "unix://client:0"
 API_SERVER = "kube-apiserver"
 TOKEN, KEY, EGRESS, CERTIFICATES = "token.csv", "accounts.pem", "egress.json", "certificates"
-"""Files in the folder of a rehearsal; templates/host/lib/throwaway_api.sh writes them on a host."""
+"""Names in a rehearsal's directory. On a host, templates/host/lib/throwaway_api.sh creates these files."""
 NOWHERE = {
     "apiVersion": "apiserver.k8s.io/v1beta1",
     "kind": "EgressSelectorConfiguration",
@@ -29,11 +32,11 @@ NOWHERE = {
         }
     ],
 }
-"""With this the API server reaches no webhook and no other API server of the real cluster."""
+"""An egress configuration that keeps the API server from reaching the real cluster's webhooks and API servers."""
 _OPTIONS = (
     f"--etcd-servers={CLIENT}",
     "--bind-address=127.0.0.1",
-    "--advertise-address=192.0.2.1",  # nobody is told; without it, it needs a default route
+    "--advertise-address=192.0.2.1",  # never published; without an address, the API server needs a default route
     f"--cert-dir={CERTIFICATES}",
     f"--token-auth-file={TOKEN}",
     "--anonymous-auth=false",
@@ -48,23 +51,29 @@ _OPTIONS = (
     f"--egress-selector-config-file={EGRESS}",
 )
 READY_S = 300.0
-"""An API server reads all definitions of custom resources before it is ready; on a busy machine that takes minutes."""
+"""How long to wait for the API server. It reads all CRDs before it is ready, which takes minutes on a busy machine."""
 MEMORY_BYTES = 512 << 20
-"""What an API server without a watch cache takes."""
+"""The memory that an API server without a watch cache needs."""
 PAGE = 500
-"""Objects in one answer, as kubectl asks for them."""
+"""The number of objects to request at a time. kubectl uses the same number."""
 NAMES_ONLY = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1"
-"""The media type of a list that has only the objects' metadata. The API server reads the whole objects for it."""
-_CHANGING = frozenset(("/events", "coordination.k8s.io/leases", "apiregistration.k8s.io/apiservices"))
+"""The media type for a list of the objects' metadata only. The API server still reads the whole objects for it."""
+_DELETED_BY_SERVER = frozenset(("/events", "coordination.k8s.io/leases", "apiregistration.k8s.io/apiservices"))
 """Resources whose objects the API server itself deletes: expired ones, and APIs that its version does not have."""
-_HOOK, _NOT_STORED = "conversion webhook", "componentstatuses"
+_WEBHOOK_ERROR, _NOT_STORED = "conversion webhook", "componentstatuses"
 _RESOURCE = re.compile(r"[a-z0-9.-]*/[a-z0-9-]+")
-_STARTED = re.compile(r"([0-9]{1,12}\.[0-9]+) ([0-9]{1,12}\.[0-9]+) Kubernetes (v[0-9A-Za-z.+-]{1,60})")
+_START_LINE = re.compile(r"([0-9]{1,12}\.[0-9]+) ([0-9]{1,12}\.[0-9]+) Kubernetes (v[0-9A-Za-z.+-]{1,60})")
 
 
 @dataclass(frozen=True, slots=True)
 class Listed:
-    """A resource, named `GROUP/RESOURCE`, and the number of its objects; ``fault`` says why they cannot be listed."""
+    """The result of listing one resource.
+
+    Attributes:
+        resource: The resource, as `GROUP/RESOURCE`.
+        objects: The number of objects that were listed.
+        fault: Why the resource could not be listed, if that is the case.
+    """
 
     resource: str
     objects: int = 0
@@ -72,8 +81,12 @@ class Listed:
 
 
 class ApiRehearsal(Frozen):
-    """What the API server serves. ``faults`` are resources that it cannot read or that lack objects; ``unread`` are
-    those that only a webhook of the cluster could read."""
+    """The result of listing a snapshot's objects through a temporary API server.
+
+    Attributes:
+        faults: A message for each resource that the API server cannot read or that lacks objects.
+        unread: The resources that cannot be read without one of the cluster's conversion webhooks.
+    """
 
     version: str
     ready_s: float
@@ -84,85 +97,102 @@ class ApiRehearsal(Frozen):
 
 
 def server_options(prefix: str, encryption: str, api_flags: Sequence[str] | None = None) -> tuple[str, ...]:
-    """Return the API server's options, except its port.
+    """Return the API server's command-line options, except its port.
 
-    ``encryption`` is the path of that configuration, or empty. ``api_flags`` are the master's `--runtime-config` and
-    `--feature-gates`; if there is no master to ask, all beta APIs are turned on.
+    ``encryption`` is the path of the encryption configuration, or empty. ``api_flags`` are the master's
+    `--runtime-config` and `--feature-gates` options. If they are None because there is no master to query, all beta
+    APIs are enabled.
     """
-    keys = (f"--encryption-provider-config={encryption}",) if encryption else ()
-    apis = ("--runtime-config=api/beta=true", "--feature-gates=AllBeta=true") if api_flags is None else api_flags
-    return (*_OPTIONS, f"--etcd-prefix={prefix.rstrip('/')}", *keys, *apis)
+    encryption_options = (f"--encryption-provider-config={encryption}",) if encryption else ()
+    api_options = ("--runtime-config=api/beta=true", "--feature-gates=AllBeta=true") if api_flags is None else api_flags
+    return (*_OPTIONS, f"--etcd-prefix={prefix.rstrip('/')}", *encryption_options, *api_options)
 
 
 def refuse_encrypted(contents: Contents) -> None:
-    """Raises UsageError if objects are encrypted: an API server without the keys would never become ready."""
+    """Raise UsageError if the snapshot has encrypted objects.
+
+    An API server without the keys would never become ready.
+    """
     if contents.encryption:
-        keys = ", ".join(sorted({f"{it.provider} {it.key}".strip() for it in contents.encryption}))
+        keys = ", ".join(
+            sorted({f"{encryption.provider} {encryption.key}".strip() for encryption in contents.encryption})
+        )
         raise UsageError(f"objects are encrypted with {keys}: name the masters' configuration with --encryption-config")
 
 
 def resources_in(contents: Contents) -> tuple[str, ...]:
-    """`GROUP/RESOURCE` of what the snapshot has, for a host to list. Every cluster has namespaces."""
-    names = {"/namespaces", *(served_as(it.resource) for it in contents.objects)}
+    """Return the resources that a host must list, as `GROUP/RESOURCE`.
+
+    These are the resources in the snapshot, plus namespaces, which every cluster has.
+    """
+    names = {"/namespaces", *(served_as(row.resource) for row in contents.objects)}
     return tuple(sorted(name for name in names if _RESOURCE.fullmatch(name)))
 
 
-def read_listed(contents: Contents, said: str) -> ApiRehearsal:
-    """Judge the file `listed` of ``rehearse/serve.sh``. Raises AnswerError."""
-    first, *lines = said.strip().split("\n")
-    started = _STARTED.fullmatch(first)
+def read_listed(contents: Contents, text: str) -> ApiRehearsal:
+    """Parse the file `listed` that ``rehearse/serve.sh`` writes, and compare it with the snapshot.
+
+    Raises AnswerError.
+    """
+    first, *lines = text.strip().split("\n")
+    started = _START_LINE.fullmatch(first)
     if not started:
         raise AnswerError(f"its list of resources begins with {first[:80]!r}")
-    listed = []
+    listings = []
     for line in lines:
         resource, status, number, body = (*line.split(" ", 3), "", "", "")[:4]
-        answer = read_answer(to_int(status), body)
-        if answer.status != 404 and _RESOURCE.fullmatch(resource):
-            listed.append(Listed(resource, to_int(number), "" if answer.is_good else strip_controls(answer.message)))
-    return judge(contents, listed, started[3], float(started[2]) - float(started[1]))
+        response = read_answer(to_int(status), body)
+        if response.status != 404 and _RESOURCE.fullmatch(resource):
+            listings.append(
+                Listed(resource, to_int(number), "" if response.is_good else strip_controls(response.message))
+            )
+    return judge(contents, listings, started[3], float(started[2]) - float(started[1]))
 
 
 def group_versions(groups: ApiResponse) -> Iterator[str]:
-    """The path of each API, a group's preferred version first. Some kinds are only in another one."""
+    """Yield the path of each API version, with each group's preferred version first.
+
+    The other versions are included, because some kinds exist only there.
+    """
     yield "/api/v1"
     for group in groups.body.get("groups", ()):
         yield from (f"/apis/{version['groupVersion']}" for version in group["versions"])
 
 
 def lists_of(path: str, resources: ApiResponse) -> Iterator[tuple[str, str]]:
-    """`GROUP/RESOURCE` and the path of each list of an API."""
+    """Yield the `GROUP/RESOURCE` name and the URL path of each resource that can be listed in an API version."""
     group = path.split("/")[2] if path.startswith("/apis/") else ""
-    for it in resources.body.get("resources", ()):
-        if "/" not in it["name"] and "list" in it.get("verbs", ()) and it["name"] != _NOT_STORED:
-            yield f"{group}/{it['name']}", f"{path}/{it['name']}"
+    for resource in resources.body.get("resources", ()):
+        if "/" not in resource["name"] and "list" in resource.get("verbs", ()) and resource["name"] != _NOT_STORED:
+            yield f"{group}/{resource['name']}", f"{path}/{resource['name']}"
 
 
-def judge(contents: Contents, listed: Iterable[Listed], version: str, ready_s: float) -> ApiRehearsal:
-    """Compare what is listed with what the snapshot has."""
-    found = {it.resource: it for it in listed}
+def judge(contents: Contents, listings: Iterable[Listed], version: str, ready_s: float) -> ApiRehearsal:
+    """Compare the objects that the API server listed with the objects in the snapshot."""
+    by_resource = {listing.resource: listing for listing in listings}
     expected: Counter[str] = Counter()
-    for it in contents.objects:
-        expected[served_as(it.resource)] += it.objects
-    unread = tuple(it.resource for it in found.values() if _HOOK in it.fault)
+    for row in contents.objects:
+        expected[served_as(row.resource)] += row.objects
+    unread = tuple(listing.resource for listing in by_resource.values() if _WEBHOOK_ERROR in listing.fault)
     return ApiRehearsal(
         version=version,
         ready_s=round(ready_s, 1),
-        resources=len(found),
-        objects=sum(it.objects for it in found.values()),
-        faults=tuple(_faults(expected, found)),
+        resources=len(by_resource),
+        objects=sum(listing.objects for listing in by_resource.values()),
+        faults=tuple(_faults(expected, by_resource)),
         unread=unread,
     )
 
 
-def _faults(expected: Mapping[str, int], found: Mapping[str, Listed]) -> Iterator[str]:
-    for it in found.values():
-        if it.fault and _HOOK not in it.fault:
-            yield f"{it.resource.removeprefix('/')}: {it.fault}"
+def _faults(expected: Mapping[str, int], by_resource: Mapping[str, Listed]) -> Iterator[str]:
+    for listed in by_resource.values():
+        if listed.fault and _WEBHOOK_ERROR not in listed.fault:
+            yield f"{listed.resource.removeprefix('/')}: {listed.fault}"
     for resource, number in sorted(expected.items()):
-        name, known = resource.removeprefix("/"), found.get(resource)
-        if not resource or resource in _CHANGING or (known and known.fault):
+        name, listing = resource.removeprefix("/"), by_resource.get(resource)
+        if not resource or resource in _DELETED_BY_SERVER or (listing and listing.fault):
             continue
-        if known is None:
+        if listing is None:
             yield f"{name}: no API serves it, and the file has {pluralize(number, 'object')}"
-        elif known.objects < number:
-            yield f"{name}: {known.objects:,} of {number:,} objects are listed"
+        elif listing.objects < number:
+            yield f"{name}: {listing.objects:,} of {number:,} objects are listed"

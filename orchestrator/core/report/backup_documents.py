@@ -1,4 +1,4 @@
-"""The documents of backups, as types: `schema` derives their JSON Schemas from these. Pure."""
+"""The JSON documents of the backup commands. The `schema` command derives their JSON Schemas from these types."""
 
 from __future__ import annotations
 
@@ -13,7 +13,14 @@ from orchestrator.frozen import Frozen, HashNumber
 
 
 class Comparison(Frozen):
-    """The masters whose snapshots agree, and the others."""
+    """The result of comparing the snapshots of all masters.
+
+    Attributes:
+        revision: The revision at which they were compared, or null if their contents could not be compared.
+        equal: The largest group of masters whose snapshots agree.
+        differing: How each other master's snapshot differs.
+        missing: The masters that provided no snapshot.
+    """
 
     revision: int | None
     equal: tuple[str, ...]
@@ -22,7 +29,10 @@ class Comparison(Frozen):
 
 
 class _TakenDocument(Document):
-    """A snapshot that was taken. ``failed`` has the masters without one, with the reason."""
+    """The fields that backups and salvaged snapshots share.
+
+    ``facts`` is the backup metadata. ``failed`` maps each master that could not provide a snapshot to the reason.
+    """
 
     path: str
     facts: BackupMetadata
@@ -30,9 +40,13 @@ class _TakenDocument(Document):
 
 
 class BackupDocument(_TakenDocument):
-    """A backup that was taken. ``removed`` are the older ones that its retention has deleted. ``compared`` is the
-    comparison of all masters' snapshots, null without `--all-masters`; ``secrets`` is the archive of their files, null
-    without `--with-secrets`."""
+    """The result of taking a backup.
+
+    Attributes:
+        removed: The older backups that the retention policy deleted.
+        compared: The comparison of all masters' snapshots, or null without `--all-masters`.
+        secrets: The archive of the masters' files, or null without `--with-secrets`.
+    """
 
     kind: Literal["backup"] = "backup"
     removed: tuple[str, ...]
@@ -41,7 +55,7 @@ class BackupDocument(_TakenDocument):
 
 
 class LogOf(Frozen):
-    """How far the log of a master goes, and when it was last written, in seconds since 1970."""
+    """The last entry in a master's WAL, and when the WAL was last written, in seconds since 1970."""
 
     host: str
     term: int
@@ -50,8 +64,13 @@ class LogOf(Frozen):
 
 
 class SalvageDocument(_TakenDocument):
-    """A salvaged snapshot. ``candidates`` are the masters with data, the best first. ``silent`` are those that
-    could not be asked, with the reason: they may have newer writes. ``may_be_missing`` is set if no log was usable."""
+    """The result of salvaging a snapshot from a master's data directory.
+
+    Attributes:
+        may_be_missing: A description of the writes that the snapshot may lack. It is set if no WAL was usable.
+        candidates: The masters that have data, best first.
+        silent: The unreachable masters, each with the reason. They may have newer writes.
+    """
 
     kind: Literal["salvage"] = "salvage"
     may_be_missing: str = ""
@@ -60,7 +79,7 @@ class SalvageDocument(_TakenDocument):
 
 
 class ListedBackup(Frozen):
-    """A backup in a list. What nobody has recorded is null."""
+    """One entry in a list of backups. Values that were not recorded are null."""
 
     name: str
     file: str
@@ -75,7 +94,7 @@ class ListedBackup(Frozen):
 
 
 class BackupListDocument(Document):
-    """The backups in a place, the newest first."""
+    """The backups in one location, newest first."""
 
     kind: Literal["backup-list"] = "backup-list"
     place: str
@@ -83,15 +102,19 @@ class BackupListDocument(Document):
 
 
 class ScheduleDocument(Document):
-    """What `backup schedule` would change: the lines of the diff, none if the schedule is already in place."""
+    """The changes that `backup schedule` would make, as diff lines. There are none if the schedule is up to date."""
 
     kind: Literal["schedule"] = "schedule"
     changes: tuple[str, ...]
 
 
 class PutBackDocument(Document):
-    """What `put-back` would change: the state of every path by master. ``without`` are masters that the archive does
-    not have."""
+    """The changes that `put-back` would make.
+
+    Attributes:
+        masters: The state of every archived path, by master.
+        without: The masters that are not in the archive.
+    """
 
     kind: Literal["put-back"] = "put-back"
     masters: dict[str, dict[str, FileState]]
@@ -99,7 +122,7 @@ class PutBackDocument(Document):
 
 
 class BackupStatusDocument(Document):
-    """The scheduled backups of each master; ``silent`` has the masters that do not answer, with the reason."""
+    """The status of each master's scheduled backups. ``silent`` maps each unreachable master to the reason."""
 
     kind: Literal["backup-status"] = "backup-status"
     masters: tuple[BackupStatus, ...]

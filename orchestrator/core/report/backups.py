@@ -1,4 +1,4 @@
-"""What a reader sees of backups: the one that was taken, and the stored ones as a table."""
+"""Text output about backups: the summary of a new backup, and the table of stored ones."""
 
 from __future__ import annotations
 
@@ -12,62 +12,62 @@ from orchestrator.core.text import format_size, format_utc, pluralize, printable
 
 def backup_lines(
     path: str,
-    facts: BackupMetadata,
+    metadata: BackupMetadata,
     removed: Sequence[str],
     failed: Mapping[str, str],
     compared: SameContent | None = None,
 ) -> tuple[tuple[str, str], ...]:
-    """Labels and values: what was saved, from which master, and which old backups were removed."""
-    snapshot = facts.snapshot
-    again = "; size and sha256 checked at the destination" if "://" in path else ""
-    packed = f", packed to {format_size(facts.packed.size_bytes)}" if facts.packed else ""
+    """Return labelled lines that say what was saved, from which master, and which old backups were removed."""
+    snapshot = metadata.snapshot
+    destination_check = "; size and sha256 checked at the destination" if "://" in path else ""
+    size = format_size(snapshot.size_bytes)
+    if metadata.packed:
+        size += f", stored as {format_size(metadata.packed.size_bytes)}"
     lines = [
-        ("saved", f"{path} ({format_size(snapshot.size_bytes)}{packed}), every page and its sha256 checked{again}"),
+        ("saved", f"{path} ({size}), every page and its sha256 checked{destination_check}"),
         ("content", f"revision {snapshot.revision}, {pluralize(snapshot.live_keys, 'key')}, HashKV {snapshot.hash_kv}"),
-        ("from", f"{facts.host} ({facts.member}), etcd {facts.etcd_version}"),
+        ("from", f"{metadata.host} ({metadata.member}), etcd {metadata.etcd_version}"),
     ]
     if not snapshot.kube_system_uid:
         lines.append(("warning", "the snapshot has no namespace kube-system: this may not be Kubernetes' main etcd"))
-    if not facts.has_quorum:
-        lines.append(("no quorum", f"this is what {facts.host} alone had; the others may have newer writes"))
-    lines += [("not from", f"{host}: {why}") for host, why in failed.items()]
+    if not metadata.has_quorum:
+        lines.append(("no quorum", f"this is the data of {metadata.host} alone; other members may have newer writes"))
+    lines += [("not from", f"{host}: {reason}") for host, reason in failed.items()]
     lines += [("compared", compared.words)] if compared else []
     lines += [("removed", name) for name in removed]
     return tuple(lines)
 
 
-def archive_lines(archived: Archived) -> tuple[tuple[str, str], ...]:
-    """Labels and values: where the archive is, and whose files it has."""
-    number = pluralize(sum(archived.files.values()), "file")
-    lines = [
-        ("secrets", f"{archived.path} ({format_size(archived.size_bytes)}), {number} of {', '.join(archived.files)}")
-    ]
-    return (*lines, *(("no secrets of", f"{host}: {why}") for host, why in archived.failed.items()))
+def archive_lines(archive: Archived) -> tuple[tuple[str, str], ...]:
+    """Return labelled lines that say where the secrets archive is stored and which masters' files it contains."""
+    files = pluralize(sum(archive.files.values()), "file")
+    lines = [("secrets", f"{archive.path} ({format_size(archive.size_bytes)}), {files} of {', '.join(archive.files)}")]
+    return (*lines, *(("no secrets of", f"{host}: {reason}") for host, reason in archive.failed.items()))
 
 
-def backup_rows(found: Iterable[StoredBackup]) -> tuple[tuple[str, ...], ...]:
-    """The backups as a table, the newest first."""
-    rows = [_row(it) for it in sorted(found, key=lambda it: it.taken_at_s, reverse=True)]
+def backup_rows(backups: Iterable[StoredBackup]) -> tuple[tuple[str, ...], ...]:
+    """Return the backups as table rows below a header, newest first. Without backups, return no rows at all."""
+    rows = [_row(backup) for backup in sorted(backups, key=lambda backup: backup.taken_at_s, reverse=True)]
     return (("TAKEN", "CLUSTER", "REVISION", "KEYS", "SIZE", "CHECKED", "NAME"), *rows) if rows else ()
 
 
-def _row(it: StoredBackup) -> tuple[str, ...]:
-    snapshot = it.facts.snapshot if isinstance(it.facts, BackupMetadata) else None
+def _row(backup: StoredBackup) -> tuple[str, ...]:
+    snapshot = backup.facts.snapshot if isinstance(backup.facts, BackupMetadata) else None
     return (
-        format_utc(int(it.taken_at_s)) if it.taken_at_s else "?",
-        printable(it.facts.cluster) if it.facts else "?",
+        format_utc(int(backup.taken_at_s)) if backup.taken_at_s else "?",
+        printable(backup.facts.cluster) if backup.facts else "?",
         str(snapshot.revision) if snapshot else "?",
         f"{snapshot.live_keys:,}" if snapshot else "?",
-        format_size(it.size_bytes),
-        checked_words(it),
-        printable(it.file),
+        format_size(backup.size_bytes),
+        checked_words(backup),
+        printable(backup.file),
     )
 
 
-def checked_words(it: StoredBackup) -> str:
-    """What was checked when the backup was taken."""
-    if it.unreadable:
-        return f"no: {it.fault}"
-    if not it.good:
-        return "no: its size has changed" if it.facts else "no facts"
-    return "every page" if isinstance(it.facts, BackupMetadata) else "sha256"
+def checked_words(backup: StoredBackup) -> str:
+    """Describe what was checked when the backup was taken, or why the backup cannot be trusted."""
+    if backup.unreadable:
+        return f"no: {backup.fault}"
+    if not backup.good:
+        return "no: its size has changed" if backup.facts else "no facts"
+    return "every page" if isinstance(backup.facts, BackupMetadata) else "sha256"

@@ -1,4 +1,4 @@
-"""The documents of clusters and runs, as types: `schema` derives their JSON Schemas from these. Pure."""
+"""The JSON documents about clusters and runs. The `schema` command derives their JSON Schemas from these types."""
 
 from __future__ import annotations
 
@@ -19,12 +19,15 @@ from orchestrator.core.runs.status import State
 from orchestrator.frozen import Frozen, HashNumber
 
 StillDown = Annotated[
-    dict[str, tuple[Component, ...]], Field(description="What runs have stopped and not started again, by host.")
+    dict[str, tuple[Component, ...]], Field(description="The components that a run has left stopped, by host.")
 ]
 
 
 class Expected(Frozen):
-    """What every restored member must show: from the snapshot file, and the ids from the cluster token."""
+    """The values that every restored member must report.
+
+    The revision and the HashKV are computed from the snapshot file, and the ids from the cluster token.
+    """
 
     revision: int
     hash_kv: HashNumber
@@ -33,10 +36,13 @@ class Expected(Frozen):
 
 
 class PlanDocument(Document):
-    """A plan. ``plan`` is the plan as `-o` saves it, ``sha256`` is its name; the other keys are a summary.
+    """A plan together with a summary of it.
 
-    ``cost`` is the plan's, but with changes per resource and namespace instead of per resource alone. ``names`` has the
-    first names; with `--diff`, all.
+    Attributes:
+        sha256: The hash that identifies the plan.
+        cost: The plan's data loss, broken down by resource and namespace instead of by resource alone. Its ``names``
+            lists contain the first few object names, or all of them with `--diff`.
+        plan: The whole plan, as `-o` saves it.
     """
 
     kind: Literal["plan"] = "plan"
@@ -54,12 +60,19 @@ class PlanDocument(Document):
 
 
 class ResultDocument(Document):
-    """The end of a run. ``outage_s`` is null if it is unknown when the services stopped; ``proof`` is empty if an
-    earlier attempt proved the members. ``evidence`` is the content of a restored cluster, null for other runs. ``api``
-    is what the API servers serve, null if the run asks none; without ``failures`` it is proven as far as it was
-    asked. ``old_pods`` are the pods by host that watch with old revisions, if the run does not bump the revision.
-    ``report`` is the path of its HTML page on this laptop. ``etcd_outage_s`` is the part of the outage without etcd,
-    null if an earlier attempt stopped it."""
+    """The result of a run.
+
+    Attributes:
+        outage_s: The length of the outage, or null if it is unknown when the services stopped.
+        etcd_outage_s: The part of the outage during which etcd was down, or null if an earlier attempt stopped etcd.
+        proof: The values that proved the members. It is empty if an earlier attempt proved them.
+        evidence: What the restored cluster contains, or null if the run is not a restore.
+        api: The result of checking the API servers, or null if the run checks none. If it lists no ``failures``, every
+            check that could be made has passed.
+        old_pods: The pods that still watch with revisions from before the restore, by host. They are listed only if
+            the run does not bump the revision.
+        report: The path of the run's HTML report on this laptop.
+    """
 
     kind: Literal["result"] = "result"
     cluster: str
@@ -85,7 +98,7 @@ class ResultDocument(Document):
 
 
 class CheckDocument(Document):
-    """The findings of a check. ``ok``: no finding blocks. ``hosts``: the hosts that were checked."""
+    """The findings of a check. ``ok`` is true if no finding blocks, and ``hosts`` lists the hosts that were checked."""
 
     kind: Literal["check"] = "check"
     ok: bool
@@ -96,14 +109,14 @@ class CheckDocument(Document):
 
 
 class WayOn(Frozen):
-    """A command that continues from here, and what it means."""
+    """A command that the operator can run next, and what it does."""
 
     command: str
     meaning: str
 
 
 class PhaseStatus(Frozen):
-    """The hosts of a phase by state, and the reason for each host where something has begun and is not done."""
+    """The hosts of a phase, grouped by state. ``reasons`` explains each host whose work has started but is not done."""
 
     phase: PhaseName
     state: State
@@ -116,9 +129,17 @@ class PhaseStatus(Frozen):
 
 
 class StatusDocument(Document):
-    """The status of a run. ``sentence`` sums it up; ``ways`` are the commands that go on, with their meaning.
-    ``holders`` has only hosts with a claim; its ``silent_s`` is null if the holder has ended. ``undone_by`` is the run
-    that has undone this one. ``silent`` are the hosts that do not answer. ``history`` is this laptop's journal."""
+    """The status of a run.
+
+    Attributes:
+        is_open: Whether the run still has work to do.
+        sentence: A summary in one sentence.
+        ways: The commands that the operator can run next, each with an explanation.
+        undone_by: The run that has undone this one, if any.
+        silent: The unreachable hosts.
+        holders: The claim on each host that has one. A claim's ``silent_s`` is null if its holder has exited.
+        history: The events in this laptop's journal.
+    """
 
     kind: Literal["status"] = "status"
     cluster: str
@@ -136,7 +157,7 @@ class StatusDocument(Document):
 
 
 class RunEntry(Frozen):
-    """A run in a list. ``can`` are the commands that still undo it or delete what it kept."""
+    """One entry in a list of runs. ``can`` lists the commands that can still undo the run or delete its old data."""
 
     run: str
     kind: PlanKind
@@ -151,7 +172,7 @@ class RunEntry(Frozen):
 
 
 class RunsDocument(Document):
-    """The runs that the masters know, the newest first. ``silent`` are the hosts that do not answer."""
+    """The runs that are recorded on the masters, newest first. ``silent`` lists the unreachable hosts."""
 
     kind: Literal["runs"] = "runs"
     cluster: str
@@ -162,9 +183,16 @@ class RunsDocument(Document):
 
 
 class InitDocument(Document):
-    """The inventory that `init` has written: the address of each host by group, and why some cannot be reached.
-    ``unknown`` are sentences about what etcd did not report. ``etcd`` is what starts it, if ``distribution`` does not
-    say it. ``left_out`` names what the converted file has and the inventory lacks. ``volumes`` is the chosen policy."""
+    """A summary of the inventory that `init` has written.
+
+    Attributes:
+        etcd: What starts etcd, if ``distribution`` does not imply it.
+        hosts: The address of each host, by group.
+        silent: The unreachable hosts, each with the reason.
+        unknown: Sentences that describe what etcd did not report.
+        left_out: What the converted file contains that the inventory does not.
+        volumes: The policy that was chosen for persistent volumes.
+    """
 
     kind: Literal["init"] = "init"
     path: str
@@ -180,8 +208,12 @@ class InitDocument(Document):
 
 
 class ErrorDocument(Document):
-    """The lines of a failure, and the exit code. ``next`` is the next command, ``details`` a file that says more; both
-    may be empty."""
+    """A failure and its exit code.
+
+    Attributes:
+        details: A file with more information. It may be empty.
+        next: The command to run next. It may be empty.
+    """
 
     kind: Literal["error"] = "error"
     error: str

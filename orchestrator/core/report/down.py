@@ -1,4 +1,4 @@
-"""What is still down because of a run, in words."""
+"""Text and JSON that list the components that a run has left stopped."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from orchestrator.core.runs.down import Component
 from orchestrator.core.text import join_names
 
 DOWN_LABEL = "still down"
-_NAMES: Mapping[str, str] = {
+_COMPONENT_NAMES: Mapping[str, str] = {
     Component.ETCD: "etcd",
     Component.API_SERVER: "API server",
     Component.CONTROLLERS: "controller-manager, scheduler",
@@ -18,8 +18,8 @@ _NAMES: Mapping[str, str] = {
 
 def down_lines(down: Mapping[str, Sequence[str]]) -> tuple[str, ...]:
     """Return one line for each group of hosts on which the same components are down."""
-    groups = by_words((host, _words(components)) for host, components in down.items())
-    return tuple(f"{join_names(hosts)}: {words}" for words, hosts in groups.items())
+    groups = by_words((host, _describe_components(components)) for host, components in down.items())
+    return tuple(f"{join_names(hosts)}: {description}" for description, hosts in groups.items())
 
 
 def down_json(down: Mapping[str, Sequence[str]] | None) -> dict[str, tuple[Component, ...]]:
@@ -27,8 +27,8 @@ def down_json(down: Mapping[str, Sequence[str]] | None) -> dict[str, tuple[Compo
     return {host: tuple(map(Component, components)) for host, components in (down or {}).items()}
 
 
-def _words(components: Sequence[str]) -> str:
+def _describe_components(components: Sequence[str]) -> str:
     if Component.UNKNOWN in components:
         return "unknown (no answer); the run may have stopped etcd, the API server and the controllers"
-    names = ", ".join(name for component, name in _NAMES.items() if component in components)
+    names = ", ".join(name for component, name in _COMPONENT_NAMES.items() if component in components)
     return names or "nothing yet, but the services are held: they would not start after a reboot"

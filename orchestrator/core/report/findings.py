@@ -1,4 +1,4 @@
-"""Groups equal messages of many hosts and truncates long lists. Pure."""
+"""Format the findings of checks: group identical messages from many hosts, and shorten long lists."""
 
 from __future__ import annotations
 
@@ -9,54 +9,55 @@ from orchestrator.core.model.finding import Finding, Severity
 from orchestrator.core.text import MAX_LISTED, join_names, pluralize, printable
 
 CLUSTER = "cluster"
-"""Whose a finding is that is about no single host."""
+"""The label that replaces the host names if a finding is about the whole cluster."""
 
 
-def by_words(said: Iterable[tuple[str, str]]) -> dict[str, list[str]]:
-    """The hosts by message, from pairs of host and message; messages keep the order in which they first appear."""
+def by_words(messages: Iterable[tuple[str, str]]) -> dict[str, list[str]]:
+    """Group (host, message) pairs by message. Messages keep the order in which they first appear."""
     hosts: dict[str, list[str]] = {}
-    for host, words in said:
-        hosts.setdefault(words, []).append(host)
+    for host, message in messages:
+        hosts.setdefault(message, []).append(host)
     return hosts
 
 
 def gathered(findings: Iterable[Finding], rest_is: str = "--json shows all") -> Iterator[tuple[str, Finding]]:
-    """Pairs of hosts and finding: equal findings are one pair; of many warnings with one name, the first remain.
+    """Merge findings that differ only in their host, and yield (host names, finding) pairs.
 
-    All blockers remain, because each must be fixed.
+    If a check has many different warnings, only the first few are yielded, followed by a summary that ends with
+    ``overflow_hint``. Blockers are never omitted, because each one must be fixed.
     """
-    same: dict[Finding, list[Finding]] = {}
+    identical: dict[Finding, list[Finding]] = {}
     for finding in findings:
-        same.setdefault(finding.model_copy(update={"host": ""}), []).append(finding)
-    kinds: dict[tuple[str, str], list[list[Finding]]] = {}
-    for group in same.values():
-        kinds.setdefault((group[0].severity, group[0].name), []).append(group)
-    for (severity, _), groups in kinds.items():
+        identical.setdefault(finding.model_copy(update={"host": ""}), []).append(finding)
+    by_check: dict[tuple[str, str], list[list[Finding]]] = {}
+    for group in identical.values():
+        by_check.setdefault((group[0].severity, group[0].name), []).append(group)
+    for (severity, _), groups in by_check.items():
         shown = groups if severity == Severity.BLOCK else groups[:MAX_LISTED]
         for group in shown:
-            yield join_names([it.host for it in group if it.host] or group[0].hosts) or CLUSTER, group[0]
-        if rest := [it for group in groups[len(shown) :] for it in group]:
-            what = f"the same on {join_names([it.host for it in rest])}; {rest_is}"
-            yield f"{len(rest):,} more", rest[0].model_copy(update={"what": what})
+            yield join_names([finding.host for finding in group if finding.host] or group[0].hosts) or CLUSTER, group[0]
+        if omitted := [finding for group in groups[len(shown) :] for finding in group]:
+            summary = f"the same on {join_names([finding.host for finding in omitted])}; {rest_is}"
+            yield f"{len(omitted):,} more", omitted[0].model_copy(update={"what": summary})
 
 
 def remedy_words(finding: Finding) -> str:
-    """What to do about a finding, with the flag that overrides it, if there is one."""
+    """Return the remedy for a finding, followed by the flag that overrides the finding if there is one."""
     flag = f"--override {finding.name}"
-    open_to_override = finding.severity is Severity.BLOCK and finding.can_override
-    if not open_to_override or flag in finding.remedy:
+    can_override = finding.severity is Severity.BLOCK and finding.can_override
+    if not can_override or flag in finding.remedy:
         return printable(finding.remedy)
     return printable("; ".join(part for part in (finding.remedy, f"to proceed anyway: {flag}") if part))
 
 
 def findings_footer(findings: Sequence[Finding], hosts: Sequence[str] = ()) -> str:
-    """`1 blocker, 2 warnings; 4 of 5 hosts are fine.`"""
-    results = Counter(finding.severity for finding in findings if finding.checked)
-    words = f"{pluralize(results[Severity.BLOCK], 'blocker')}, {pluralize(results[Severity.WARN], 'warning')}"
+    """Return the closing line of a check, such as `1 blocker, 2 warnings; 4 of 5 hosts are fine.`."""
+    counts = Counter(finding.severity for finding in findings if finding.checked)
+    totals = f"{pluralize(counts[Severity.BLOCK], 'blocker')}, {pluralize(counts[Severity.WARN], 'warning')}"
     if not_checked := sum(not finding.checked for finding in findings):
-        words += f", {not_checked} not checked"
+        totals += f", {not_checked} not checked"
     problems = [finding for finding in findings if finding.severity is not Severity.INFO]
-    troubled = {host for finding in problems for host in (finding.host, *finding.hosts)}
+    affected = {host for finding in problems for host in (finding.host, *finding.hosts)}
     if not hosts or any(not (finding.host or finding.hosts) for finding in problems):
-        return f"{words}."  # a problem of the whole cluster leaves no host fine
-    return f"{words}; {sum(1 for host in hosts if host not in troubled)} of {pluralize(len(hosts), 'host')} are fine."
+        return f"{totals}."  # a problem of the whole cluster leaves no host fine
+    return f"{totals}; {sum(1 for host in hosts if host not in affected)} of {pluralize(len(hosts), 'host')} are fine."

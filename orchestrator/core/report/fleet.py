@@ -1,4 +1,4 @@
-"""What a fleet has answered: a line for each cluster, the document, and JUnit's XML for CI. Pure."""
+"""The results of running a command on many clusters, as a table, as a JSON document, and as JUnit XML for CI."""
 
 from __future__ import annotations
 
@@ -16,11 +16,15 @@ from orchestrator.errors import HaltedError, RefusedError, UnprovenError
 from orchestrator.frozen import Frozen
 
 FleetAction = Literal["check", "backup", "verify", "rehearse", "status"]
-_TOLD = (RefusedError.exit_code, HaltedError.exit_code, UnprovenError.exit_code)
+_BAD_EXIT_CODES = (RefusedError.exit_code, HaltedError.exit_code, UnprovenError.exit_code)
 
 
 class Verdict(StrEnum):
-    """good; bad: something is wrong with the cluster or its backup; failed: nobody could tell."""
+    """The verdict on one cluster.
+
+    `bad` means that something is wrong with the cluster or its backup. `failed` means that the command could not find
+    out.
+    """
 
     GOOD = "good"
     BAD = "bad"
@@ -28,8 +32,14 @@ class Verdict(StrEnum):
 
 
 class ClusterResult(Frozen):
-    """What one cluster has answered. ``age_s`` is the age of its backup, null without one. ``exit_code`` is that of the
-    command for this cluster alone; ``next`` is the command that goes on, or empty."""
+    """The result for one cluster.
+
+    Attributes:
+        what: A description of the result.
+        age_s: The age of the cluster's backup, or null if there is none.
+        exit_code: The exit code that the command would have had for this cluster alone.
+        next: The command to run next. It may be empty.
+    """
 
     cluster: str
     inventory: str
@@ -42,7 +52,7 @@ class ClusterResult(Frozen):
 
 
 class FleetDocument(Document):
-    """The answers of all clusters, the worst last."""
+    """The results for all clusters, worst last."""
 
     kind: Literal["fleet"] = "fleet"
     action: FleetAction
@@ -50,43 +60,50 @@ class FleetDocument(Document):
 
 
 def verdict_of(exit_code: int) -> Verdict:
-    """The verdict on a cluster whose own command ends with this exit code."""
-    return Verdict.GOOD if not exit_code else Verdict.BAD if exit_code in _TOLD else Verdict.FAILED
+    """Return the verdict on a cluster whose command exited with this code."""
+    if not exit_code:
+        return Verdict.GOOD
+    return Verdict.BAD if exit_code in _BAD_EXIT_CODES else Verdict.FAILED
 
 
 def worst_last(results: Sequence[ClusterResult]) -> tuple[ClusterResult, ...]:
-    """The results in the order in which they are shown: what needs somebody is next to the prompt."""
-    return tuple(sorted(results, key=lambda it: (list(Verdict).index(it.verdict), it.cluster, it.inventory)))
+    """Sort the results for display, so that the clusters that need attention end up next to the prompt."""
+    return tuple(
+        sorted(results, key=lambda result: (list(Verdict).index(result.verdict), result.cluster, result.inventory))
+    )
 
 
 def fleet_rows(results: Sequence[ClusterResult]) -> Iterator[tuple[str, ...]]:
-    """A heading, and a row for each cluster."""
+    """Yield a header and a row for each cluster."""
     yield "CLUSTER", "VERDICT", "AGE", "WHAT"
-    for it in results:
-        first, *others = it.what.splitlines() or [""]
-        words = " ".join((first, *others[:1])) + (f" ({len(others) - 1} more)" if others[1:] else "")
-        yield it.cluster, it.verdict, "" if it.age_s is None else format_duration(it.age_s), words
+    for result in results:
+        first, *others = result.what.splitlines() or [""]
+        summary = " ".join((first, *others[:1])) + (f" ({len(others) - 1} more)" if others[1:] else "")
+        yield result.cluster, result.verdict, "" if result.age_s is None else format_duration(result.age_s), summary
 
 
 def fleet_footer(results: Sequence[ClusterResult]) -> str:
-    """`60 clusters: 58 good, 1 bad, 1 failed`"""
-    found = Counter(it.verdict for it in results)
-    verdicts = ", ".join(f"{found[it]} {it}" for it in Verdict if found[it])
+    """Return the closing line, such as `60 clusters: 58 good, 1 bad, 1 failed`."""
+    counts = Counter(result.verdict for result in results)
+    verdicts = ", ".join(f"{counts[verdict]} {verdict}" for verdict in Verdict if counts[verdict])
     return pluralize(len(results), "cluster") + (f": {verdicts}" if verdicts else "")  # a shard may have no cluster
 
 
 def junit_xml(action: str, results: Sequence[ClusterResult]) -> str:
-    """The results as CI servers read them: a cluster is a test case; bad is a failure, failed an error."""
+    """Format the results as JUnit XML.
+
+    Each cluster is a test case. The verdict `bad` becomes a failure, and `failed` becomes an error.
+    """
     name = f"orchestrator fleet {action}"
-    found = Counter(it.verdict for it in results)
-    numbers = {"tests": len(results), "failures": found[Verdict.BAD], "errors": found[Verdict.FAILED]}
+    counts = Counter(result.verdict for result in results)
+    numbers = {"tests": len(results), "failures": counts[Verdict.BAD], "errors": counts[Verdict.FAILED]}
     suite = Xml.Element("testsuite", {"name": name} | {key: str(number) for key, number in numbers.items()})
-    for it in results:
-        case = Xml.SubElement(suite, "testcase", classname=name, name=it.cluster, time=f"{it.took_s:.1f}")
-        if it.verdict is Verdict.GOOD:
-            Xml.SubElement(case, "system-out").text = printable(it.what)
+    for result in results:
+        case = Xml.SubElement(suite, "testcase", classname=name, name=result.cluster, time=f"{result.took_s:.1f}")
+        if result.verdict is Verdict.GOOD:
+            Xml.SubElement(case, "system-out").text = printable(result.what)
         else:
-            kind = "failure" if it.verdict is Verdict.BAD else "error"
-            Xml.SubElement(case, kind, message=printable(it.what)).text = printable(it.next)
+            kind = "failure" if result.verdict is Verdict.BAD else "error"
+            Xml.SubElement(case, kind, message=printable(result.what)).text = printable(result.next)
     Xml.indent(suite)
     return Xml.tostring(suite, encoding="unicode", xml_declaration=True) + "\n"

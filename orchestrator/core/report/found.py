@@ -1,4 +1,4 @@
-"""What `init` has found, as lines and as JSON. Pure."""
+"""The result of `init`, as text and as JSON."""
 
 from __future__ import annotations
 
@@ -10,12 +10,12 @@ from orchestrator.core.text import join_names
 
 
 def found_lines(
-    path: str, draft: Draft, silent: Mapping[str, str], unknown: Sequence[str]
+    path: str, draft: Draft, unreachable: Mapping[str, str], unknown: Sequence[str]
 ) -> Iterator[tuple[str, str]]:
-    """The file, the cluster, its hosts, and what to correct in the file."""
+    """Yield labelled lines about the new inventory: its path, cluster and hosts, and what may need correcting."""
     yield "wrote", path
-    known = "" if draft.guess else f" ({draft.distribution})"
-    yield "cluster", f"{draft.cluster}{known}; you type this name to confirm a restore"
+    distribution = "" if draft.guess else f" ({draft.distribution})"
+    yield "cluster", f"{draft.cluster}{distribution}; you type this name to confirm a restore"
     if draft.guess:
         yield "guessed", f"`distribution: {draft.distribution}` ({draft.guess}); correct it if it is wrong"
     if draft.etcd:
@@ -27,19 +27,19 @@ def found_lines(
         yield "left out", sentence
     for sentence in unknown:
         yield "unknown", sentence
-    for why in silent.values():
-        yield "no login", why
+    for reason in unreachable.values():
+        yield "no login", reason
 
 
-def found_json(path: str, draft: Draft, silent: Mapping[str, str], unknown: Sequence[str]) -> InitDocument:
-    """The hosts by group, and why some cannot be reached."""
+def found_json(path: str, draft: Draft, unreachable: Mapping[str, str], unknown: Sequence[str]) -> InitDocument:
+    """Build the JSON document that lists the inventory's hosts by group, and the unreachable hosts with reasons."""
     return InitDocument(
         path=path,
         cluster=draft.cluster,
         distribution=draft.distribution,
         etcd=draft.etcd,
         hosts={group: {host.name: host.address for host in hosts} for group, hosts in draft.groups},
-        silent=dict(silent),
+        silent=dict(unreachable),
         unknown=tuple(unknown),
         left_out=draft.left_out,
         distribution_guessed=bool(draft.guess),

@@ -1,4 +1,4 @@
-"""Makes the documents that commands print with `--json`: see `documents` and `backup_documents`. Pure."""
+"""Build the documents that commands print with `--json`. Their types are in `documents` and `backup_documents`."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ from orchestrator.errors import OrchestratorError
 
 
 def plan_json(plan: Plan, rows: Sequence[ResourceCost] = ()) -> PlanDocument:
-    """A plan. ``rows`` are its changes by resource and namespace."""
+    """Build the document for a plan. ``rows`` are the changes since the snapshot, by resource and namespace."""
     no_return = point_of_no_return(plan)
     return PlanDocument(
         sha256=plan.sha256,
@@ -64,7 +64,7 @@ def plan_json(plan: Plan, rows: Sequence[ResourceCost] = ()) -> PlanDocument:
         old_data=kept_paths(plan),
         lost=plan.lost,
         cost=plan.cost and plan.cost.model_copy(update={"resources": tuple(rows)}),
-        expected=_expected(plan),
+        expected=_expected_state(plan),
         plan=plan,
     )
 
@@ -77,7 +77,7 @@ def result_json(
     served: Served | None = None,
     page: str = "",
 ) -> ResultDocument:
-    """The end of a run. ``page`` is the path of its report."""
+    """Build the document for the result of a run. ``report_path`` is the path of the run's HTML report."""
     return ResultDocument(
         cluster=plan.inventory.cluster,
         run=plan.run,
@@ -87,9 +87,9 @@ def result_json(
         etcd_outage_s=result.etcd_outage_s,
         dwell_s=result.dwell_s,
         total_s=total_s,
-        members={fact.host: fact.member for fact in plan.facts},
+        members={master.host: master.member for master in plan.facts},
         left_out=tuple(host.name for host in plan.inventory.left_out),
-        expected=_expected(plan),
+        expected=_expected_state(plan),
         proof=result.proof.as_texts() if result.proof else {},
         evidence=evidence,
         api=served,
@@ -105,7 +105,7 @@ def result_json(
 def check_json(
     findings: Sequence[Finding], hosts: Sequence[str] = (), diagnosis: str = "", following: str = ""
 ) -> CheckDocument:
-    """The findings of a check of these hosts."""
+    """Build the document for the findings of a check on these hosts."""
     is_ok = all(finding.severity is not Severity.BLOCK for finding in findings)
     return CheckDocument(ok=is_ok, hosts=tuple(hosts), findings=tuple(findings), diagnosis=diagnosis, next=following)
 
@@ -114,65 +114,73 @@ def status_json(
     plan: Plan,
     records: Records,
     claims: Mapping[str, Claim],
-    found: Outlook,
+    summary: Outlook,
     history: Iterable[Mapping[str, Any]] = (),
     undone_by: str = "",
     silent: Sequence[str] = (),
 ) -> StatusDocument:
-    """The status of a run, with this laptop's journal."""
+    """Build the document for the status of a run. ``history`` is this laptop's journal."""
     return StatusDocument(
         cluster=plan.inventory.cluster,
         run=plan.run,
         plan_sha256=plan.sha256,
-        is_open=found.is_open,
-        sentence=found.sentence,
-        ways=tuple(WayOn(command=way.command.words[0], meaning=way.meaning) for way in found.ways),
+        is_open=summary.is_open,
+        sentence=summary.sentence,
+        ways=tuple(WayOn(command=choice.command.words[0], meaning=choice.meaning) for choice in summary.ways),
         undone_by=undone_by,
         silent=tuple(silent),
         holders=dict(claims),
-        phases=tuple(_phase(it) for it in phase_states(plan, records)),
+        phases=tuple(_phase_status(phase_state) for phase_state in phase_states(plan, records)),
         history=tuple(dict(event) for event in history),
-        down=down_json(found.down),
+        down=down_json(summary.down),
     )
 
 
-def _phase(it: PhaseState) -> PhaseStatus:
+def _phase_status(phase_state: PhaseState) -> PhaseStatus:
     return PhaseStatus(
-        phase=it.phase.name,
-        state=it.state,
-        stand=it.state,
-        done=it.hosts[State.DONE],
-        running=it.hosts[State.RUNNING],
-        in_doubt=it.hosts[State.DOUBT],
-        left=it.hosts[State.LEFT],
-        reasons=dict(it.reasons),
+        phase=phase_state.phase.name,
+        state=phase_state.state,
+        stand=phase_state.state,
+        done=phase_state.hosts[State.DONE],
+        running=phase_state.hosts[State.RUNNING],
+        in_doubt=phase_state.hosts[State.DOUBT],
+        left=phase_state.hosts[State.LEFT],
+        reasons=dict(phase_state.reasons),
     )
 
 
 def salvage_json(
     path: str,
-    facts: BackupMetadata,
+    metadata: BackupMetadata,
     candidates: Sequence[Candidate],
     failed: Mapping[str, str],
     silent: Mapping[str, str],
 ) -> SalvageDocument:
-    """A salvaged snapshot."""
-    ends = tuple(LogOf(host=it.host, term=it.end.term, index=it.end.index, written_s=it.written_s) for it in candidates)
-    missing = may_be_missing(facts) if facts.host in failed else ""
+    """Build the document for a salvaged snapshot."""
+    positions = tuple(
+        LogOf(host=candidate.host, term=candidate.end.term, index=candidate.end.index, written_s=candidate.written_s)
+        for candidate in candidates
+    )
+    missing = may_be_missing(metadata) if metadata.host in failed else ""
     return SalvageDocument(
-        may_be_missing=missing, path=path, facts=facts, failed=dict(failed), candidates=ends, silent=dict(silent)
+        may_be_missing=missing,
+        path=path,
+        facts=metadata,
+        failed=dict(failed),
+        candidates=positions,
+        silent=dict(silent),
     )
 
 
 def backup_json(
     path: str,
-    facts: BackupMetadata,
+    metadata: BackupMetadata,
     removed: Sequence[str],
     failed: Mapping[str, str],
     compared: SameContent | None = None,
     secrets: Archived | None = None,
 ) -> BackupDocument:
-    """A backup that was taken."""
+    """Build the document for a new backup."""
     comparison = compared and Comparison(
         revision=compared.revision,
         equal=compared.equal,
@@ -181,7 +189,7 @@ def backup_json(
     )
     return BackupDocument(
         path=path,
-        facts=facts,
+        facts=metadata,
         removed=tuple(removed),
         failed=dict(failed),
         compared=comparison,
@@ -189,46 +197,46 @@ def backup_json(
     )
 
 
-def backup_list_json(place: str, found: Iterable[StoredBackup]) -> BackupListDocument:
-    """The backups in a place, the newest first."""
-    newest_first = sorted(found, key=lambda it: it.taken_at_s, reverse=True)
-    return BackupListDocument(place=place, backups=tuple(_listed(it) for it in newest_first))
+def backup_list_json(location: str, backups: Iterable[StoredBackup]) -> BackupListDocument:
+    """Build the document that lists the backups in a location, newest first."""
+    newest_first = sorted(backups, key=lambda backup: backup.taken_at_s, reverse=True)
+    return BackupListDocument(place=location, backups=tuple(_backup_entry(backup) for backup in newest_first))
 
 
-def _listed(it: StoredBackup) -> ListedBackup:
-    snapshot = it.facts.snapshot if isinstance(it.facts, BackupMetadata) else None
+def _backup_entry(backup: StoredBackup) -> ListedBackup:
+    snapshot = backup.facts.snapshot if isinstance(backup.facts, BackupMetadata) else None
     return ListedBackup(
-        name=it.name,
-        file=it.file,
-        taken_at_utc=format_utc(int(it.taken_at_s)) if it.taken_at_s else None,
-        cluster=it.facts.cluster if it.facts else None,
+        name=backup.name,
+        file=backup.file,
+        taken_at_utc=format_utc(int(backup.taken_at_s)) if backup.taken_at_s else None,
+        cluster=backup.facts.cluster if backup.facts else None,
         revision=snapshot.revision if snapshot else None,
         keys=snapshot.live_keys if snapshot else None,
         hash_kv=snapshot.hash_kv if snapshot else None,
-        size_bytes=it.size_bytes,
-        good=it.good,
-        checked=checked_words(it),
+        size_bytes=backup.size_bytes,
+        good=backup.good,
+        checked=checked_words(backup),
     )
 
 
 def schedule_json(changes: Sequence[str]) -> ScheduleDocument:
-    """What `backup schedule` would change."""
+    """Build the document for the changes that `backup schedule` would make."""
     return ScheduleDocument(changes=tuple(changes))
 
 
-def put_back_json(states: Mapping[str, Mapping[str, FileState]], without: Sequence[str]) -> PutBackDocument:
-    """What `put-back` would change."""
-    masters = {host: dict(of_host) for host, of_host in states.items()}
-    return PutBackDocument(masters=masters, without=tuple(without))
+def put_back_json(states: Mapping[str, Mapping[str, FileState]], not_archived: Sequence[str]) -> PutBackDocument:
+    """Build the document for the changes that `put-back` would make."""
+    masters = {host: dict(host_states) for host, host_states in states.items()}
+    return PutBackDocument(masters=masters, without=tuple(not_archived))
 
 
-def backup_status_json(found: Iterable[BackupStatus], silent: Mapping[str, str]) -> BackupStatusDocument:
-    """The scheduled backups of each master."""
-    return BackupStatusDocument(masters=tuple(found), silent=dict(silent))
+def backup_status_json(master_statuses: Iterable[BackupStatus], silent: Mapping[str, str]) -> BackupStatusDocument:
+    """Build the document for the status of each master's scheduled backups."""
+    return BackupStatusDocument(masters=tuple(master_statuses), silent=dict(silent))
 
 
 def error_json(error: OrchestratorError, following: str = "", log: str = "") -> ErrorDocument:
-    """The lines of a failure. ``following`` is the next command."""
+    """Build the document for a failure. ``log`` is the path of the debug log."""
     return ErrorDocument(
         error=error.message,
         details=error.details,
@@ -239,7 +247,7 @@ def error_json(error: OrchestratorError, following: str = "", log: str = "") -> 
     )
 
 
-def _expected(plan: Plan) -> Expected | None:
+def _expected_state(plan: Plan) -> Expected | None:
     if plan.restored is None:
         return None
     ids = plan.predicted_ids

@@ -1,4 +1,4 @@
-"""What a restore loses, for a tired reader: three numbers and the worst losses first. Pure."""
+"""A short summary of what a restore loses: three object counts, followed by the worst losses."""
 
 from __future__ import annotations
 
@@ -12,19 +12,30 @@ if TYPE_CHECKING:
     from orchestrator.core.model.plan import Plan
 
 MOST_WORST = 5
-_WHOLE = "namespaces"
-"""Whoever deleted one by mistake looks for its name first."""
-_WORST = ("secrets", VOLUMES, "persistentvolumeclaims", "namespaces")
-"""What nobody can make again by applying a file, the worst first. Custom resources come after them."""
-_PASSING = frozenset(("events", "leases", "masterleases"))
-"""What Kubernetes itself makes again every few seconds."""
-_FATES = {Change.CREATED: "created since", Change.CHANGED: "changed since", Change.DELETED: "will come back"}
+"""The most losses that the summary describes."""
+_NAMESPACES = "namespaces"
+"""Deleted namespaces are listed first, because an operator who deleted one by mistake looks for its name."""
+_IRREPLACEABLE = ("secrets", VOLUMES, "persistentvolumeclaims", "namespaces")
+"""Resources that cannot be recreated by applying a file, worst loss first. Custom resources rank right after them."""
+_EPHEMERAL = frozenset(("events", "leases", "masterleases"))
+"""Resources that Kubernetes itself rewrites every few seconds."""
+_CHANGE_LABELS = {Change.CREATED: "created since", Change.CHANGED: "changed since", Change.DELETED: "will come back"}
 MOST_BACK = 2
+"""The most resources that the summary lists as coming back."""
 
 
 @dataclass(frozen=True, slots=True)
 class Losses:
-    """The objects by change, without those that pass anyway. In words: the worst losses, and what comes ``back``."""
+    """A summary of the changes since the snapshot, which a restore undoes.
+
+    Attributes:
+        created: The number of objects created since the snapshot, without ephemeral ones.
+        changed: The number of objects changed since then, without ephemeral ones.
+        deleted: The number of objects deleted since then, without ephemeral ones.
+        ephemeral: The number of changes to events and leases, which Kubernetes recreates anyway.
+        worst: Descriptions of the worst losses.
+        returning: Descriptions of the deleted objects that the restore brings back.
+    """
 
     created: int
     changed: int
@@ -35,59 +46,60 @@ class Losses:
 
 
 def lasting(cost: Cost) -> tuple[ResourceCost, ...]:
-    """The resources with changes that Kubernetes does not make again, the worst first."""
-    kept = (row for row in cost.resources if row.resource not in _PASSING)
-    return tuple(sorted(kept, key=lambda row: (_rank(row.resource), row.resource)))
+    """Return the changed resources that Kubernetes does not recreate by itself, worst loss first."""
+    durable = (row for row in cost.resources if row.resource not in _EPHEMERAL)
+    return tuple(sorted(durable, key=lambda row: (_rank(row.resource), row.resource)))
 
 
 def losses(cost: Cost) -> Losses:
-    """Count what the restore undoes, and name the worst of it."""
-    kept = lasting(cost)
-    passing = sum(row.of(change).total for row in cost.resources if row.resource in _PASSING for change in Change)
-    created, changed, deleted = (sum(row.of(change).total for row in kept) for change in Change)
-    rows = sorted(
-        (
-            (_rank(row.resource), number, row, change)
-            for row in kept
-            for number, change in enumerate((Change.CREATED, Change.CHANGED))
-        ),
-        key=lambda it: (it[0], it[1], -it[2].of(it[3]).total, it[2].resource),
+    """Count the changes that the restore undoes, and describe the worst of them."""
+    durable = lasting(cost)
+    ephemeral = sum(row.of(change).total for row in cost.resources if row.resource in _EPHEMERAL for change in Change)
+    created, changed, deleted = (sum(row.of(change).total for row in durable) for change in Change)
+    lost = [(row, change) for row in durable for change in (Change.CREATED, Change.CHANGED) if row.of(change).total]
+    worst = [_describe_changes(row, change) for row, change in sorted(lost, key=_worst_first)]
+    deletions = sorted(
+        (row for row in durable if row.of(Change.DELETED).total), key=lambda row: row.resource != _NAMESPACES
     )
-    worst = [_words(row, change) for _, _, row, change in rows if row.of(change).total]
-    deletions = sorted((row for row in kept if row.of(Change.DELETED).total), key=lambda row: row.resource != _WHOLE)
-    back = [_words(row, Change.DELETED) for row in deletions]
-    return Losses(created, changed, deleted, passing, tuple(worst[:MOST_WORST]), tuple(back[:MOST_BACK]))
+    returning = [_describe_changes(row, Change.DELETED) for row in deletions]
+    return Losses(created, changed, deleted, ephemeral, tuple(worst[:MOST_WORST]), tuple(returning[:MOST_BACK]))
+
+
+def _worst_first(loss: tuple[ResourceCost, Change]) -> tuple[int, bool, int, str]:
+    """Return a sort key: the resource's rank, then created before changed objects, then the larger count."""
+    row, change = loss
+    return _rank(row.resource), change is Change.CHANGED, -row.of(change).total, row.resource
 
 
 def _rank(resource: str) -> int:
-    if resource in _WORST:
-        return _WORST.index(resource)
-    return len(_WORST) if "." in resource else len(_WORST) + 1
+    if resource in _IRREPLACEABLE:
+        return _IRREPLACEABLE.index(resource)
+    return len(_IRREPLACEABLE) if "." in resource else len(_IRREPLACEABLE) + 1
 
 
-def _words(row: ResourceCost, change: Change) -> str:
-    found = row.of(change)
-    more = found.total - len(found.names)
-    names = ", ".join(found.names) + (f" and {more:,} more" if more else "")
-    return printable(f"{found.total:,} {row.resource} {_FATES[change]}: {names}")
+def _describe_changes(row: ResourceCost, change: Change) -> str:
+    changes = row.of(change)
+    more = changes.total - len(changes.names)
+    names = ", ".join(changes.names) + (f" and {more:,} more" if more else "")
+    return printable(f"{changes.total:,} {row.resource} {_CHANGE_LABELS[change]}: {names}")
 
 
 def lost_words(cost: Cost) -> str:
-    """The three numbers: `12 objects created since, 3 changed, 1 deleted`."""
+    """Return one sentence with the numbers of objects that the restore deletes, reverts and brings back."""
     if not cost.compared_with:
         return printable(f"unknown: {cost.reason}")
-    found = losses(cost)
-    if not found.created + found.changed + found.deleted:
+    summary = losses(cost)
+    if not summary.created + summary.changed + summary.deleted:
         return "nothing was created, changed or deleted since"
     return (
-        f"{pluralize(found.created, 'object')} created since will be deleted, {found.changed:,} changed will be reverted, "
-        f"{found.deleted:,} deleted will come back"
+        f"{pluralize(summary.created, 'object')} will be deleted, {summary.changed:,} reverted and "
+        f"{summary.deleted:,} brought back"
     )
 
 
 def all_lost(plan: Plan) -> tuple[str, ...]:
-    """Everything that this plan loses, in the words of the plan and of the run's report."""
+    """Describe everything that a plan loses. The plan's display and the run's report both show these lines."""
     if plan.cost is None:
         return plan.lost
-    found = losses(plan.cost)
-    return (*plan.lost, lost_words(plan.cost), *found.worst, *found.back)
+    summary = losses(plan.cost)
+    return (*plan.lost, lost_words(plan.cost), *summary.worst, *summary.back)

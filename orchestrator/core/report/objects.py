@@ -1,4 +1,4 @@
-"""The objects of a snapshot, as rows and as JSON. Pure."""
+"""The Kubernetes objects in a snapshot, and the differences between two snapshots, as text and as JSON."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ class ResourcesDocument(Document):
 
 
 class ObjectEntry(Frozen):
-    """The name of an object, the revision that wrote it last, and whether it is encrypted at rest."""
+    """An object's name, the revision at which it was last written, and whether it is encrypted at rest."""
 
     resource: str
     namespace: str
@@ -45,14 +45,14 @@ class ObjectEntry(Frozen):
 
 
 class ObjectsDocument(Document):
-    """The names of objects."""
+    """A list of the objects in a snapshot, without their contents."""
 
     kind: Literal["snapshot-objects"] = "snapshot-objects"
     objects: tuple[ObjectEntry, ...]
 
 
 class ChangedObject(Frozen):
-    """An object that two snapshots have with different content; ``fault`` says why it cannot be read."""
+    """An object whose content differs between two snapshots. If it cannot be read, ``fault`` gives the reason."""
 
     resource: str
     namespace: str
@@ -62,7 +62,10 @@ class ChangedObject(Frozen):
 
 
 class DiffDocument(Document):
-    """What differs between two snapshots, by resource and namespace; with `--values`, the fields of ``changed``."""
+    """The differences between two snapshots, by resource and namespace.
+
+    With `--values`, ``changed`` also lists the fields that differ in each changed object.
+    """
 
     kind: Literal["snapshot-diff"] = "snapshot-diff"
     resources: tuple[ResourceCost, ...]
@@ -70,71 +73,76 @@ class DiffDocument(Document):
 
 
 def count_rows(counts: Mapping[tuple[str, str], int], namespace: str = "") -> Iterator[tuple[str, ...]]:
-    """A row for each resource in each namespace."""
+    """Yield a header and the object count for each resource and namespace, optionally for one namespace only."""
     yield "resource", "namespace", "objects"
-    for (resource, found), number in sorted(counts.items()):
-        if namespace in ("", found):
-            yield resource, found or "-", f"{number:,}"
+    for (resource, row_namespace), count in sorted(counts.items()):
+        if namespace in ("", row_namespace):
+            yield resource, row_namespace or "-", f"{count:,}"
 
 
-def object_rows(found: Iterable[Stored]) -> Iterator[tuple[str, ...]]:
-    """A row for each object, with the revision that wrote it last, and the key that encrypts it at rest."""
+def object_rows(objects: Iterable[Stored]) -> Iterator[tuple[str, ...]]:
+    """Yield a header and a row for each object, with its last revision and the key that encrypts it at rest."""
     yield "object", "namespace", "revision", "encrypted"
-    for it in found:
-        key = printable(" ".join(encryption_of(it.value) or "-"))
-        yield f"{it.key.resource}/{it.key.name}", it.key.namespace or "-", str(it.revision), key
+    for stored in objects:
+        key = printable(" ".join(encryption_of(stored.value) or "-"))
+        yield f"{stored.key.resource}/{stored.key.name}", stored.key.namespace or "-", str(stored.revision), key
 
 
 def unknown_comments(fields: Iterable[UnknownField]) -> str:
-    """Lines of YAML that keep the fields of a newer Kubernetes for people: no API server takes them without names."""
-    return "".join(f"# unknown field {it.path}: {json.dumps(it.values)}\n" for it in fields)
+    """Format the fields of a newer Kubernetes version as YAML comments.
+
+    Their names are unknown, so no API server would accept them. The comments preserve their values for the reader.
+    """
+    return "".join(f"# unknown field {field.path}: {json.dumps(field.values)}\n" for field in fields)
 
 
 def counts_json(counts: Mapping[tuple[str, str], int], namespace: str = "") -> ResourcesDocument:
-    """The numbers of objects by resource and namespace."""
+    """Build the document with the object counts by resource and namespace, optionally for one namespace only."""
     rows = (
-        ResourceEntry(resource=resource, namespace=found, objects=number)
-        for (resource, found), number in sorted(counts.items())
-        if namespace in ("", found)
+        ResourceEntry(resource=resource, namespace=row_namespace, objects=count)
+        for (resource, row_namespace), count in sorted(counts.items())
+        if namespace in ("", row_namespace)
     )
     return ResourcesDocument(resources=tuple(rows))
 
 
-def objects_json(found: Iterable[Stored]) -> ObjectsDocument:
-    """The names of objects, each with the revision that wrote it last."""
+def objects_json(objects: Iterable[Stored]) -> ObjectsDocument:
+    """Build the document that lists the objects, each with the revision at which it was last written."""
     rows = (
-        ObjectEntry(**it.key._asdict(), revision=it.revision, is_encrypted=bool(encryption_of(it.value)))
-        for it in found
+        ObjectEntry(**stored.key._asdict(), revision=stored.revision, is_encrypted=bool(encryption_of(stored.value)))
+        for stored in objects
     )
     return ObjectsDocument(objects=tuple(rows))
 
 
 def change_lines(rows: Sequence[ResourceCost], changed: Iterable[ChangedObject] = ()) -> Iterator[str]:
-    """`+ configmaps shop/cart`, a line for each object that differs, and below it one for each of its fields."""
-    below = {(it.resource, ObjectKey(it.resource, it.namespace, it.name).full_name): it for it in changed}
+    """Yield a line such as `+ configmaps shop/cart` for each object that differs, followed by its changed fields."""
+    details_by_name = {
+        (entry.resource, ObjectKey(entry.resource, entry.namespace, entry.name).full_name): entry for entry in changed
+    }
     for row in rows:
         for change, mark in MARKS.items():
-            start = f"{mark} {printable(row.resource)} "
+            prefix = f"{mark} {printable(row.resource)} "
             for name in row.of(change).names:
-                yield start + printable(name)
-                if change is Change.CHANGED and (found := below.get((row.resource, name))):
-                    yield from _field_lines(found)
+                yield prefix + printable(name)
+                if change is Change.CHANGED and (details := details_by_name.get((row.resource, name))):
+                    yield from _field_lines(details)
 
 
 def _field_lines(changed: ChangedObject) -> Iterator[str]:
-    """`    data.tea: "3" -> "9"`; of a text with several lines, the lines that differ."""
+    """Yield a line such as `data.tea: "3" -> "9"` for each field, or a diff if the value has several lines."""
     if changed.fault:
         yield f"    cannot be read: {printable(changed.fault)}"
-    for it in changed.fields:
-        if isinstance(it.old, str) and isinstance(it.new, str) and "\n" in it.old + it.new:
-            yield f"    {printable(it.path)}:"
-            lines = unified_diff(it.old.splitlines(), it.new.splitlines(), n=0, lineterm="")
+    for field in changed.fields:
+        if isinstance(field.old, str) and isinstance(field.new, str) and "\n" in field.old + field.new:
+            yield f"    {printable(field.path)}:"
+            lines = unified_diff(field.old.splitlines(), field.new.splitlines(), n=0, lineterm="")
             yield from (f"      {strip_controls(line)}" for line in list(lines)[2:])
         else:
-            old, new = (strip_controls(json.dumps(value, ensure_ascii=False)) for value in (it.old, it.new))
-            yield f"    {printable(it.path)}: {old} -> {new}"
+            old, new = (strip_controls(json.dumps(value, ensure_ascii=False)) for value in (field.old, field.new))
+            yield f"    {printable(field.path)}: {old} -> {new}"
 
 
 def changes_json(rows: Sequence[ResourceCost], changed: Iterable[ChangedObject] = ()) -> DiffDocument:
-    """What differs between two snapshots, by resource and namespace."""
+    """Build the document for the differences between two snapshots."""
     return DiffDocument(resources=tuple(rows), changed=tuple(changed))

@@ -1,6 +1,6 @@
-"""The pages of a report: HTML for people, Markdown for a ticket. Pure: the templates' texts in, pages out.
+"""Render the reports of runs and rehearsals: as HTML for a browser, and as Markdown for a ticket.
 
-The HTML page is one file without scripts, fonts or links. All that hosts said is escaped by the template's engine.
+The HTML page is a single file without scripts, fonts or links. Jinja escapes all text that came from the hosts.
 """
 
 from __future__ import annotations
@@ -19,75 +19,86 @@ from orchestrator.core.text import format_duration, format_utc
 
 HTML, MARKDOWN = "report/report.html", "report/report.md"
 MOST_HOSTS = 60
-"""The largest number of hosts in the timeline: a page of 200 workers is read by nobody, and takes 300 kB."""
+"""The most hosts that the timeline shows. Nobody reads a page with 200 workers, and it takes 300 kB."""
 IDLE_S = 60.0
-"""A longer time in which no step ran is drawn as long as this: a run may be resumed a day later."""
+"""Longer idle periods are drawn with this length, because a run may be resumed a day later."""
 WIDTH = 1000.0
-_KINDS = {
+_PHASE_CLASSES = {
     **dict.fromkeys(("claim", "safeguard", "stage", "resolve"), "prepare"),
     **dict.fromkeys(("stop", "down"), "stop"),
     **dict.fromkeys(("keep", "commit", "volumes"), "data"),
     **dict.fromkeys(("start", "api"), "start"),
     **dict.fromkeys(("workers", "release"), "after"),
 }
-"""The colours of phases."""
+"""The CSS class that colours the steps of each phase."""
 
 
 @dataclass(frozen=True, slots=True)
 class Bar:
-    """A part of a host's line: where it begins and how wide it is, of ``WIDTH``; its colour; what it was."""
+    """One bar in a timeline.
+
+    Attributes:
+        x: The position of the left edge, from 0 to ``TIMELINE_WIDTH``.
+        width: The width, in the same unit.
+        kind: The CSS class that colours the bar.
+        label: The text that describes the bar.
+    """
 
     x: float
     width: float
     kind: str
-    words: str
+    label: str
 
 
 @dataclass(frozen=True, slots=True)
 class Scale:
-    """Moments as places on a line where long idle times are short. ``points`` are pairs of a moment and its place."""
+    """A time axis on which long idle periods are shortened. ``points`` are pairs of a timestamp and its offset."""
 
     points: tuple[tuple[float, float], ...]
 
     def place(self, moment_s: float) -> float:
-        """Where a moment is, of ``WIDTH``."""
-        whole = self.points[-1][1] or 1.0
-        for (began_s, began), (ended_s, ended) in pairwise(self.points):
-            if moment_s <= ended_s:
-                part = max(0.0, moment_s - began_s) / ((ended_s - began_s) or 1.0)
-                return (began + part * (ended - began)) / whole * WIDTH
+        """Return the position of a timestamp, from 0 to ``TIMELINE_WIDTH``."""
+        length = self.points[-1][1] or 1.0
+        for (left_s, left), (right_s, right) in pairwise(self.points):
+            if moment_s <= right_s:
+                fraction = max(0.0, moment_s - left_s) / ((right_s - left_s) or 1.0)
+                return (left + fraction * (right - left)) / length * WIDTH
         return WIDTH
 
 
 def scale_of(moments: Iterable[float]) -> Scale:
-    """The scale that has all these moments."""
-    place, points, before = 0.0, [], None
+    """Build a time axis that covers all these timestamps."""
+    offset, points, previous_s = 0.0, [], None
     for moment_s in sorted(moments):
-        place += min(moment_s - before, IDLE_S) if before is not None else 0.0
-        points.append((moment_s, place))
-        before = moment_s
+        offset += min(moment_s - previous_s, IDLE_S) if previous_s is not None else 0.0
+        points.append((moment_s, offset))
+        previous_s = moment_s
     return Scale(tuple(points) or ((0.0, 0.0),))
 
 
 def timeline(report: Report) -> tuple[Scale, dict[str, tuple[Bar, ...]]]:
-    """The bars of each host, in the order of the hosts. A step without a known end ends with its attempt."""
-    ends = {it.attempt: it.ended_s for it in report.attempts}
-    moments = [it.began_s for it in report.steps] + [it.ended_s for it in report.steps if it.ended_s]
-    moments += [it.began_s for it in report.attempts] + [it.ended_s for it in report.attempts if it.ended_s]
+    """Return the time axis and each host's bars, in the order of the hosts.
+
+    If it is unknown when a step ended, its bar extends to the end of its attempt.
+    """
+    attempt_ends = {attempt.attempt: attempt.ended_s for attempt in report.attempts}
+    moments = [step.began_s for step in report.steps] + [step.ended_s for step in report.steps if step.ended_s]
+    moments += [attempt.began_s for attempt in report.attempts]
+    moments += [attempt.ended_s for attempt in report.attempts if attempt.ended_s]
     scale = scale_of(moments)
     bars: dict[str, list[Bar]] = {host: [] for host in report.hosts[:MOST_HOSTS]}
     for step in report.steps:
         if step.host in bars:
-            ended_s = step.ended_s or ends.get(step.attempt) or step.began_s
+            ended_s = step.ended_s or attempt_ends.get(step.attempt) or step.began_s
             x = scale.place(step.began_s)
-            kind = _KINDS.get(phase_of(step.step) or "", "prepare") if step.ok else "failed"
-            why = "" if step.ok else f": {step.reason or 'no end'}"
-            words = f"{step.step} {format_duration(ended_s - step.began_s)}{why}"
-            bars[step.host].append(Bar(round(x, 1), round(max(scale.place(ended_s) - x, 1.5), 1), kind, words))
-    return scale, {host: tuple(found) for host, found in bars.items()}
+            kind = _PHASE_CLASSES.get(phase_of(step.step) or "", "prepare") if step.ok else "failed"
+            failure = "" if step.ok else f": {step.reason or 'did not finish'}"
+            label = f"{step.step} {format_duration(ended_s - step.began_s)}{failure}"
+            bars[step.host].append(Bar(round(x, 1), round(max(scale.place(ended_s) - x, 1.5), 1), kind, label))
+    return scale, {host: tuple(host_bars) for host, host_bars in bars.items()}
 
 
-def _outage(report: Report, scale: Scale) -> Bar | None:
+def _outage_bar(report: Report, scale: Scale) -> Bar | None:
     if report.outage_began_s is None:
         return None
     x = scale.place(report.outage_began_s)
@@ -96,12 +107,12 @@ def _outage(report: Report, scale: Scale) -> Bar | None:
 
 
 def _ticks(report: Report, scale: Scale) -> Iterator[tuple[float, str]]:
-    """Where each attempt begins, and when."""
+    """Yield the start of each attempt as a position in percent and a time of day."""
     for attempt in report.attempts:
         yield round(scale.place(attempt.began_s) / WIDTH * 100, 1), format_utc(attempt.began_s)[11:19]
 
 
-def _template(templates: Mapping[str, str], name: str) -> Template:
+def _load_template(templates: Mapping[str, str], name: str) -> Template:
     environment = Environment(
         loader=DictLoader(dict(templates)),
         autoescape=name.endswith(".html"),
@@ -109,50 +120,53 @@ def _template(templates: Mapping[str, str], name: str) -> Template:
         trim_blocks=True,
         lstrip_blocks=True,
     )
-    environment.filters |= {"at_utc": format_utc, "duration": format_duration, "cell": _cell}
+    environment.filters |= {"at_utc": format_utc, "duration": format_duration, "cell": _markdown_cell}
     return environment.get_template(name)
 
 
 def page(templates: Mapping[str, str], name: str, report: Report) -> str:
-    """Render ``HTML`` or ``MARKDOWN``."""
+    """Render a run's report with the template ``name``, which is ``HTML_TEMPLATE`` or ``MARKDOWN_TEMPLATE``."""
     scale, bars = timeline(report)
-    return _template(templates, name).render(
-        it=report,
+    return _load_template(templates, name).render(
+        report=report,
         bars=bars,
         hidden=len(report.hosts) - len(bars),
-        outage=_outage(report, scale),
+        outage=_outage_bar(report, scale),
         ticks=list(_ticks(report, scale)),
         phases=phase_rows(report),
     )
 
 
 def rehearsal_page(
-    templates: Mapping[str, str], name: str, address: str, found: Rehearsal, about: Mapping[str, str]
+    templates: Mapping[str, str], name: str, address: str, rehearsal: Rehearsal, about: Mapping[str, str]
 ) -> str:
-    """Render a template for the rehearsal of the file at ``address``. ``about`` are further lines, by their label."""
-    (_, verdict), *lines = rehearsal_lines(found)
-    return _template(templates, name).render(
+    """Render the report for the rehearsal of the snapshot at ``address``.
+
+    ``extra_lines`` maps labels to further values that the report shows.
+    """
+    (_, verdict), *lines = rehearsal_lines(rehearsal)
+    return _load_template(templates, name).render(
         address=address,
-        is_good=found.is_good,
+        is_good=rehearsal.is_good,
         verdict=verdict,
-        lines=[*lines, ("sha256", found.snapshot.sha256), *about.items()],
-        bars=_phases(found),
+        lines=[*lines, ("sha256", rehearsal.snapshot.sha256), *about.items()],
+        bars=_rehearsal_bars(rehearsal),
     )
 
 
-def _phases(found: Rehearsal) -> Iterator[Bar]:
-    phases = [("data", "restore", found.restore_s), ("start", "etcd", found.start_s)]
-    phases += [("after", "API server", found.api.ready_s)] if found.api else []
-    x, whole_s = 0.0, sum(seconds for _, _, seconds in phases) or 1.0
+def _rehearsal_bars(rehearsal: Rehearsal) -> Iterator[Bar]:
+    phases = [("data", "restore", rehearsal.restore_s), ("start", "etcd", rehearsal.start_s)]
+    phases += [("after", "API server", rehearsal.api.ready_s)] if rehearsal.api else []
+    x, total_s = 0.0, sum(seconds for _, _, seconds in phases) or 1.0
     for kind, name, seconds in phases:
-        width = seconds / whole_s * WIDTH
+        width = seconds / total_s * WIDTH
         yield Bar(round(x, 1), round(width, 1), kind, f"{name}, {format_duration(seconds)}")
         x += width
 
 
-def _cell(text: object) -> str:
-    """Text for a table in Markdown: one line, no markup of the host's own."""
-    words = " ".join(str(text).split())
+def _markdown_cell(text: object) -> str:
+    """Format text for a Markdown table cell: one line, with markup escaped, because the text may come from a host."""
+    cell = " ".join(str(text).split())
     for character in "\\|<[*_`":
-        words = words.replace(character, f"\\{character}")
-    return words
+        cell = cell.replace(character, f"\\{character}")
+    return cell

@@ -1,7 +1,6 @@
-"""A plan and its findings as words, rows and lines for people. Pure; `adapters/screen` draws them.
+"""Lines and phrases that describe a plan to the operator. `adapters/screen` draws them.
 
-All of it is from the plan: what a barrier waits for is the question of its looks, and a step's commands are the argv
-that will run.
+Everything shown is derived from the plan itself, so the description matches what will run.
 """
 
 from __future__ import annotations
@@ -20,9 +19,9 @@ FOUR_PARTS = (
     "A backup of a cluster has four parts: its specification, its secrets, the content of etcd and the persistent "
     "volumes. This restores one of them, the content of etcd."
 )
-NO_BUMP = "The restore does not bump the revision: what watches the cluster remembers a newer one than the cluster has."
+NO_BUMP = "The restore does not bump the revision, so watchers remember a newer revision than the cluster has."
 MOST_VOLUMES = 10
-"""The largest number of volumes that a shown plan names."""
+"""The most persistent volumes that are listed by name when a plan is shown."""
 NO_RETURN = "point of no return"
 AFTER_NO_RETURN = (
     "Until here the run can be aborted. From here on the cluster runs on the snapshot; `rollback` puts back the "
@@ -31,7 +30,7 @@ AFTER_NO_RETURN = (
 
 
 Lines = tuple[tuple[str, str], ...]
-"""Labels and values, in their order."""
+"""Labelled lines: (label, value) pairs in display order."""
 
 
 # --- The plan -------------------------------------------------------------------------------------------
@@ -48,17 +47,17 @@ TITLES = {
     "finish": "Finish a run on",
     "unlock": "Unlock the masters of",
 }
-"""The title by the kind of a plan; the cluster's name follows."""
+"""The title for each kind of plan. The cluster's name is appended to it."""
 
 
 def subject(plan: Plan) -> Lines:
-    """What the plan is about: cluster, hosts, snapshot."""
+    """Return the lines that name the plan's cluster, hosts and snapshot."""
     inventory = plan.inventory
     strategy = f", {plan.strategy} strategy" if plan.snapshot else ""
     lines = [
         ("cluster", f"{inventory.cluster} ({inventory.distribution}){strategy}"),
         ("masters", masters_words(plan)),
-        ("workers", _workers_words(plan)),
+        ("workers", _describe_workers(plan)),
     ]
     if snapshot := plan.snapshot:
         keys = pluralize(snapshot.live_keys, "key")
@@ -67,7 +66,7 @@ def subject(plan: Plan) -> Lines:
     return tuple((label, printable(value)) for label, value in lines)
 
 
-def _workers_words(plan: Plan) -> str:
+def _describe_workers(plan: Plan) -> str:
     names = join_names([host.name for host in plan.inventory.workers])
     if skipped := join_names([host.name for host in plan.inventory.skipped]):
         return f"{names or 'none'}, without {skipped}"
@@ -75,14 +74,14 @@ def _workers_words(plan: Plan) -> str:
 
 
 def summary(plan: Plan) -> Lines:
-    """How long it takes, what is lost, and until when the run can be aborted."""
-    lines = [("time", _time_words(plan)), *lost_lines(plan)]
+    """Return the lines that say how long the run takes, what is lost, and until when it can be aborted."""
+    lines = [("time", _describe_time(plan)), *lost_lines(plan)]
     if plan.snapshot and (phase := point_of_no_return(plan)):
-        lines.append(("undo", _undo_words(plan, phase)))
+        lines.append(("undo", _describe_undo(plan, phase)))
     return tuple((label, printable(value)) for label, value in lines)
 
 
-def _undo_words(plan: Plan, no_return: Phase) -> str:
+def _describe_undo(plan: Plan, no_return: Phase) -> str:
     abort = (
         "no `abort` once a service is stopped"
         if plan.undoes
@@ -93,23 +92,23 @@ def _undo_words(plan: Plan, no_return: Phase) -> str:
     return f"{abort}; the old data is kept, but has no quorum: `rollback` would need an override"
 
 
-def _time_words(plan: Plan) -> str:
-    cost = plan.estimate
-    outage = f"{format_duration(cost.outage_s)} of outage, " if cost.outage_s else ""
-    keeps = f" and keeps {format_size(cost.kept_bytes)} of old data" if cost.kept_bytes else ""
-    sends = f"; sends {format_size(cost.upload_bytes)}{keeps}" if cost.upload_bytes else ""
-    return f"about {outage}{format_duration(cost.total_s)} in all{sends}"
+def _describe_time(plan: Plan) -> str:
+    estimate = plan.estimate
+    outage = f"{format_duration(estimate.outage_s)} of outage, " if estimate.outage_s else ""
+    keeps = f" and keeps {format_size(estimate.kept_bytes)} of old data" if estimate.kept_bytes else ""
+    sends = f"; sends {format_size(estimate.upload_bytes)}{keeps}" if estimate.upload_bytes else ""
+    return f"about {outage}{format_duration(estimate.total_s)} in all{sends}"
 
 
 def lost_lines(plan: Plan) -> Lines:
-    """What the plan loses, a line each."""
+    """Return a line for each loss that the plan causes. Only the first line has a label."""
     return tuple(("" if number else "lost", text) for number, text in enumerate(all_lost(plan)))
 
 
 def identity(plan: Plan) -> Lines:
-    """What distinguishes this run, this plan and this snapshot from others, and what will prove the restore."""
+    """Return the lines that identify the run, the plan and the snapshot, and say how the restore will be proven."""
     lines = [
-        ("run", f"{plan.run}, {_relation(plan)}" if plan.undoes else plan.run),
+        ("run", f"{plan.run}, {_describe_relation(plan)}" if plan.undoes else plan.run),
         ("plan", f"{plan.sha256[:12]}, made at {plan.made_at_utc} by {plan.made_by}"),
     ]
     if snapshot := plan.snapshot:
@@ -118,34 +117,36 @@ def identity(plan: Plan) -> Lines:
         lines += [
             ("sha256", snapshot.sha256),
             ("taken from", f"members {names}, cluster version {version}"),
-            *_bump_words(plan),
-            *_proof_words(plan),
-            *_ids(plan),
+            *_bump_lines(plan),
+            *_proof_lines(plan),
+            *_id_lines(plan),
         ]
     return tuple((label, printable(value)) for label, value in lines)
 
 
-def _relation(plan: Plan) -> str:
+def _describe_relation(plan: Plan) -> str:
     return f"{plan.kind} of run {plan.undoes}" if plan.is_undo else f"taking over from run {plan.undoes}"
 
 
-def _bump_words(plan: Plan) -> Lines:
+def _bump_lines(plan: Plan) -> Lines:
     if not plan.bump:
         return ()
     bump = plan.bump
-    return (
-        ("revisions", f"raised by {bump.amount:,} to {bump.revision}, all before it compacted: watchers list again"),
-    )
+    return (("revisions", f"raised by {bump.amount:,} to {bump.revision}, older ones compacted: watchers list again"),)
 
 
-def _proof_words(plan: Plan) -> Lines:
+def _proof_lines(plan: Plan) -> Lines:
     if restored := plan.restored:
-        return (("proof", f"every member must answer HashKV {restored.hash_kv} at revision {restored.revision}"),)
+        return (("proof", f"every member must report HashKV {restored.hash_kv} at revision {restored.revision}"),)
     return ()
 
 
-def _ids(plan: Plan) -> Lines:
-    """The expected ids. They are certain with our own token; the vendor does not document an aided restore's token."""
+def _id_lines(plan: Plan) -> Lines:
+    """Return the line with the expected cluster and member ids.
+
+    The ids are certain only if the plan chooses the cluster token. The vendor does not document which token an aided
+    restore uses.
+    """
     if not plan.facts:
         return ()
     ids = plan.predicted_ids
@@ -155,30 +156,33 @@ def _ids(plan: Plan) -> Lines:
 
 
 def masters_words(plan: Plan) -> str:
-    """The masters, each with its member's name."""
-    members = {fact.host: f" ({fact.member})" for fact in plan.facts}
-    gone = [host.name for host in plan.inventory.left_out]
-    without = f", without {join_names(gone)}" if gone else ""
+    """List the masters, each with the name of its etcd member, followed by the masters that are left out."""
+    members = {master.host: f" ({master.member})" for master in plan.facts}
+    left_out = [host.name for host in plan.inventory.left_out]
+    without = f", without {join_names(left_out)}" if left_out else ""
     return join_names([f"{name}{members.get(name, '')}" for name in plan.masters]) + without
 
 
 def heading(plan: Plan, phase: Phase) -> str:
-    """The heading of a phase, for example `5/12 stop`."""
+    """Return the heading of a phase, such as `5/12 stop`."""
     return f"{plan.phases.index(phase) + 1}/{len(plan.phases)} {phase.name}"
 
 
 def hosts_words(plan: Plan, hosts: Sequence[str]) -> str:
-    """`all masters`, `all workers`, or the names."""
+    """Return `all masters` or `all workers` if the hosts are exactly that group, and otherwise their names."""
     workers = tuple(host.name for host in plan.inventory.workers)
-    for everyone, words in ((plan.masters, "all masters"), (workers, "all workers")):
-        if len(everyone) > 1 and sorted(hosts) == sorted(everyone):
-            return words
+    for group, label in ((plan.masters, "all masters"), (workers, "all workers")):
+        if len(group) > 1 and sorted(hosts) == sorted(group):
+            return label
     return join_names(hosts)
 
 
 def kept_paths(plan: Plan) -> dict[str, str]:
-    """The path of each master's old data, from the values of the scripts of phase keep. A member that joins may have
-    none. A rollback keeps the data that it replaces."""
+    """Return the path at which each master keeps its old data.
+
+    The paths are taken from the scripts of the `keep` phase. A member that joins may have no old data. For a rollback,
+    the old data is the data that the rollback replaces.
+    """
     if plan.kind == "rollback":
         swaps = (step for phase in plan.phases for step in phase.steps if step.name == StepName.COMMIT_SWAP)
         return {step.host: str(step.act.values["aside"]) for step in swaps if isinstance(step.act, Script)}
@@ -188,7 +192,7 @@ def kept_paths(plan: Plan) -> dict[str, str]:
 
 
 def kept_words(plan: Plan) -> str:
-    """These paths in words, grouped by path."""
+    """Say where the old data is kept. Masters that use the same path are listed together."""
     by_path: dict[str, list[str]] = {}
     for host, path in kept_paths(plan).items():
         by_path.setdefault(path, []).append(host)
@@ -196,55 +200,61 @@ def kept_words(plan: Plan) -> str:
 
 
 def consequences(plan: Plan, *, brief: bool = False) -> Lines:
-    """What the restore does not bring back, who must be restarted, and where the old data is. ``brief``: not why."""
+    """Return the lines that say what is not restored, what must be restarted, and where the old data is kept.
+
+    With ``brief``, the explanations are omitted.
+    """
     lines = list[tuple[str, str]]()
     if plan.snapshot:
-        lines += [("not restored", _volumes_words(plan)), *_volumes_known(plan)]
+        lines += [("not restored", _describe_volume_policy(plan)), *_volume_lines(plan)]
         lines += [] if brief else [("", FOUR_PARTS)]
-        lines += [("to restart", _restart_words(plan))]
+        lines += [("to restart", _describe_restarts(plan))]
         lines += [] if brief or plan.bump else [("", NO_BUMP)]
     lines += reboot_lines(plan)
-    if kept := kept_words(plan):
-        lines.append(("old data kept", kept))
+    if old_data := kept_words(plan):
+        lines.append(("old data kept", old_data))
     return tuple((label, printable(text)) for label, text in lines)
 
 
-def _volumes_words(plan: Plan) -> str:
-    words = "persistent volumes: an etcd snapshot does not contain their data"
+def _describe_volume_policy(plan: Plan) -> str:
+    reason = "persistent volumes: an etcd snapshot does not contain their data"
     policy = plan.inventory.policies.volumes
     if policy is Volumes.PAUSE:
-        return f"{words}. The run pauses before the point of no return, so that you can put them back"
+        return f"{reason}. The run pauses before the point of no return, so that you can put them back"
     if isinstance(policy, VolumesHook):
         where = "on every master" if policy.on is HookPlace.MASTERS else "on this laptop"
-        return f"{words}. Your hook puts them back before the point of no return, {where}: {shell_line(policy.hook)}"
-    return f"{words}. Policy `none`: they are not changed"
+        return f"{reason}. Your hook puts them back before the point of no return, {where}: {shell_line(policy.hook)}"
+    return f"{reason}. Policy `none`: they are not changed"
 
 
-def _volumes_known(plan: Plan) -> Lines:
-    """The first persistent volumes in the snapshot; the plan's JSON has all."""
-    known = plan.volumes
-    if not known:
+def _volume_lines(plan: Plan) -> Lines:
+    """List the first few persistent volumes in the snapshot. The plan's JSON lists all of them."""
+    volumes = plan.volumes
+    if not volumes:
         return ()
-    shown = [f"{it.name} ({it.driver} {it.handle}{f', for {it.claim}' if it.claim else ''})" for it in known]
+    shown = [
+        f"{volume.name} ({volume.driver} {volume.handle}{f', for {volume.claim}' if volume.claim else ''})"
+        for volume in volumes
+    ]
     more = f" and {len(shown) - MOST_VOLUMES:,} more" if len(shown) > MOST_VOLUMES else ""
-    many = pluralize(len(known), "persistent volume")
-    return (("", f"the snapshot has {many}: {', '.join(shown[:MOST_VOLUMES])}{more}"),)
+    total = pluralize(len(volumes), "persistent volume")
+    return (("", f"the snapshot has {total}: {', '.join(shown[:MOST_VOLUMES])}{more}"),)
 
 
 def restarted_workers(plan: Plan) -> tuple[str, ...]:
-    """The workers that the run restarts."""
+    """Return the names of the workers that the run restarts."""
     phase, workers = plan.phase(PhaseName.WORKERS), {host.name for host in plan.inventory.workers}
     return tuple(step.host for step in phase.steps if step.host in workers) if phase else ()
 
 
 def reboots_workers(plan: Plan) -> bool:
-    """Whether the run reboots machines."""
+    """Return whether the run reboots the workers' machines."""
     phase = plan.phase(PhaseName.WORKERS)
     return phase is not None and any(isinstance(step.act, Reboot) for step in phase.steps)
 
 
 def reboot_lines(plan: Plan) -> Lines:
-    """A warning if the run reboots workers, and the gentler policy if a revision bump allows it."""
+    """Warn if the run reboots workers, and suggest a gentler policy if a revision bump makes reboots unnecessary."""
     phase = plan.phase(PhaseName.WORKERS)
     if phase is None or not reboots_workers(plan):
         return ()
@@ -254,26 +264,29 @@ def reboot_lines(plan: Plan) -> Lines:
     return (warning, ("", gentler)) if plan.bump else (warning,)
 
 
-def _restart_words(plan: Plan) -> str:
-    """Who must be restarted. Without a bump every client that watches: etcd documentation, "Disaster recovery",
-    "Restoring with revision bump"."""
+def _describe_restarts(plan: Plan) -> str:
+    """Say what the run restarts, and what the operator must restart.
+
+    Without a revision bump, every client that watches the cluster must be restarted. Source: etcd documentation,
+    "Disaster recovery", "Restoring with revision bump".
+    """
     restarted = restarted_workers(plan)
     workers = pluralize(len(restarted), "worker") if restarted else "NO worker"
     workers = f"reboots {workers}" if reboots_workers(plan) else workers
     if plan.bump:
         return f"this run restarts every master and {workers}; other clients list again on their own"
     return (
-        f"this run restarts every master and {workers}. Restart all else that watches the cluster, or it misses "
-        "changes: GitOps tools, operators in other clusters, dashboards"
+        f"this run restarts every master and {workers}. Restart everything else that watches the cluster, or it will "
+        "miss changes: GitOps tools, operators in other clusters, dashboards"
     )
 
 
 def footer(plan: Plan) -> str:
-    """`Plan: 3 members to restore, 2 workers to restart, 1.2 GiB to send.`"""
+    """Return the closing line, such as `Plan: 3 members to restore, 2 workers to restart, 1.2 GiB to send.`."""
     phase = plan.phase(PhaseName.WORKERS)
     parts = [f"{pluralize(len(plan.masters), 'member')} to restore"] if plan.snapshot else []
     if plan.undoes:
-        parts.append(_relation(plan))
+        parts.append(_describe_relation(plan))
     if plan.kind == "join":
         parts.append("1 member to join")
     elif plan.kind == "schedule":

@@ -1,4 +1,7 @@
-"""A recovery of objects, as lines and as JSON. Pure. No value of an object is in either."""
+"""The plan and the result of recovering objects from a snapshot, as text and as JSON.
+
+The output names objects and fields, but never contains their values.
+"""
 
 from __future__ import annotations
 
@@ -15,8 +18,16 @@ from orchestrator.kubernetes.registry import ObjectKey
 
 
 class RecoveredObject(Frozen):
-    """An object and its fate. ``refused`` is why the API server would refuse it, ``failed`` why it did. It is written
-    without its ``unknown_fields``, and its ``changed_fields`` differ from the snapshot's."""
+    """An object, and what the recovery does with it.
+
+    Attributes:
+        fate: The action that is taken for the object.
+        why: The reason for that action, or a remark on its result.
+        refused: Why the API server would reject the object.
+        failed: Why the API server did reject it.
+        unknown_fields: The fields that are dropped when the object is written.
+        changed_fields: The fields that are written with another value than in the snapshot.
+    """
 
     resource: str
     namespace: str
@@ -30,7 +41,7 @@ class RecoveredObject(Frozen):
 
 
 class MissingObject(Frozen):
-    """A cluster-wide object that is in the snapshot, not in the cluster, and ``needed_by`` a chosen object."""
+    """A cluster-wide object that a selected object needs, and that is in the snapshot but not in the cluster."""
 
     resource: str
     name: str
@@ -38,8 +49,12 @@ class MissingObject(Frozen):
 
 
 class RecoveryDocument(Document):
-    """A recovery of objects. ``written`` is null for a plan. ``cluster_check`` is empty if the snapshot is known to be
-    of this cluster."""
+    """The plan or the result of recovering objects.
+
+    Attributes:
+        written: The number of objects that were written, or null for a plan.
+        cluster_check: A warning, unless the snapshot is known to come from this cluster.
+    """
 
     kind: Literal["recovery"] = "recovery"
     snapshot: str
@@ -50,13 +65,13 @@ class RecoveryDocument(Document):
     missing: tuple[MissingObject, ...]
 
 
-_FATES = {
+_ACTION_LINES = {
     RecoveryAction.CREATE: ("create", "{}, in this order"),
-    RecoveryAction.RECONNECT: ("reconnect", "{}: existing ones, to their claims or owners"),
+    RecoveryAction.RECONNECT: ("reconnect", "{} in the cluster, to the recovered claims or owners"),
     RecoveryAction.REPLACE: ("replace", "{}, different in the cluster and maybe newer"),
     RecoveryAction.DIFFERS: ("left alone", "{}, different in the cluster and maybe newer (see --replace)"),
-    RecoveryAction.SAME: ("the same", "{}"),
-    RecoveryAction.IN_THE_WAY: ("in the way", "{}, not recovered"),
+    RecoveryAction.SAME: ("unchanged", "{}"),
+    RecoveryAction.IN_THE_WAY: ("conflict", "{}, not recovered"),
     RecoveryAction.UNREADABLE: ("unreadable", "{}, not recovered"),
     RecoveryAction.ENDED: ("left out", "{}, finished: would run again"),
     RecoveryAction.EXCLUDED: ("left out", "{}, of kinds that are recovered only by name"),
@@ -64,104 +79,105 @@ _FATES = {
 }
 
 
-def recovery_lines(snapshot: str, cluster: str, made: Recovery) -> Iterator[tuple[str, str]]:
-    """The plan: what happens to which objects."""
+def recovery_lines(snapshot: str, cluster: str, recovery: Recovery) -> Iterator[tuple[str, str]]:
+    """Yield labelled lines that say what the recovery will do with each object."""
     yield "from", snapshot
     yield "into", cluster
-    if made.cluster_check:
-        yield "", made.cluster_check
-    for fate, (label, words) in _FATES.items():
-        items = [it for it in made.items if it.fate is fate]
+    if recovery.cluster_check:
+        yield "", recovery.cluster_check
+    for action, (label, template) in _ACTION_LINES.items():
+        items = [item for item in recovery.items if item.fate is action]
         if items:
-            yield label, words.format(pluralize(len(items), "object"))
-            yield from (
-                ("", line) for line in _names([it for it in items if it.why or fate is not RecoveryAction.SAME])
-            )
-    yield from _changes([it for it in made.items if it.fate is RecoveryAction.CREATE])
-    if made.missing:
-        yield "missing", f"{pluralize(len(made.missing), 'cluster-wide object')}, not recovered by this command"
-        needed = {key: f"for {kubectl_name(user)}" for key, user in made.missing.items()}
-        yield from (("", line) for line in truncate_list(tuple(_reasons(needed))))
-    yield from _incomplete(made.unknown)
-    if made.refused:
-        yield "refused", f"the API server would refuse {pluralize(len(made.refused), 'object')}"
-        yield from (("", line) for line in truncate_list(tuple(_reasons(made.refused))))
+            yield label, template.format(pluralize(len(items), "object"))
+            listed = [item for item in items if item.why or action is not RecoveryAction.SAME]
+            yield from (("", line) for line in _item_lines(listed))
+    yield from _changed_field_lines([item for item in recovery.items if item.fate is RecoveryAction.CREATE])
+    if recovery.missing:
+        yield "missing", f"{pluralize(len(recovery.missing), 'cluster-wide object')}, not recovered by this command"
+        needed = {key: f"for {kubectl_name(dependent)}" for key, dependent in recovery.missing.items()}
+        yield from (("", line) for line in truncate_list(tuple(_reason_lines(needed))))
+    yield from _unknown_field_lines(recovery.unknown)
+    if recovery.refused:
+        yield "refused", f"the API server would refuse {pluralize(len(recovery.refused), 'object')}"
+        yield from (("", line) for line in truncate_list(tuple(_reason_lines(recovery.refused))))
 
 
-def _changes(created: Sequence[Item]) -> Iterator[tuple[str, str]]:
-    """How created objects differ from their originals, by resource."""
+def _changed_field_lines(created: Sequence[Item]) -> Iterator[tuple[str, str]]:
+    """Yield lines that say how the created objects will differ from their originals, by resource."""
     if created:
         yield "changes", "created objects get a new UID, creation time and status"
-    for resource, group in groupby(created, key=lambda it: kubectl_resource(it.key)):
-        if paths := sorted({path for it in group for path in it.changed}):
+    for resource, group in groupby(created, key=lambda item: kubectl_resource(item.key)):
+        if paths := sorted({path for item in group for path in item.changed}):
             yield "", f"{resource}: {', '.join(paths)}"
 
 
-def following_words(made: Recovery) -> Iterator[tuple[str, tuple[str, ...]]]:
-    """Yield what else the operator may want to recover, and the arguments of the command that does it."""
-    if made.missing:
-        yield "what is missing", tuple(f"{key.resource}/{key.name}" for key in made.missing)
-    for resource in made.instances:
+def following_words(recovery: Recovery) -> Iterator[tuple[str, tuple[str, ...]]]:
+    """Yield a description of anything else that the operator may want to recover, with the arguments to do so."""
+    if recovery.missing:
+        yield "what is missing", tuple(f"{key.resource}/{key.name}" for key in recovery.missing)
+    for resource in recovery.instances:
         yield f"the objects of {resource}", (resource,)
-    if all(it.key.resource == NAMESPACES for it in made.items):
-        yield "what is in the namespace", tuple(word for it in made.items for word in ("-n", it.key.name))
+    if all(item.key.resource == NAMESPACES for item in recovery.items):
+        yield "what is in the namespace", tuple(word for item in recovery.items for word in ("-n", item.key.name))
 
 
-def _incomplete(unknown: Mapping[ObjectKey, tuple[str, ...]]) -> Iterator[tuple[str, str]]:
+def _unknown_field_lines(unknown: Mapping[ObjectKey, tuple[str, ...]]) -> Iterator[tuple[str, str]]:
     if unknown:
         yield "incomplete", f"{pluralize(len(unknown), 'object')}, without fields that this program does not know"
         fields = {key: ", ".join(paths) for key, paths in unknown.items()}
-        yield from (("", line) for line in truncate_list(tuple(_reasons(fields))))
+        yield from (("", line) for line in truncate_list(tuple(_reason_lines(fields))))
 
 
-def _names(items: Sequence[Item]) -> Iterator[str]:
-    """A line for each resource, and one for each object with more to say."""
-    for resource, group in groupby(items, key=lambda it: kubectl_resource(it.key)):
-        found = tuple(group)
-        if plain := [it.key.full_name for it in found if not it.why]:
-            yield f"{resource} {', '.join(truncate_list(plain))}"
-        yield from truncate_list([f"{resource} {it.key.full_name}: {it.why}" for it in found if it.why])
+def _item_lines(items: Sequence[Item]) -> Iterator[str]:
+    """Yield a line of names for each resource, and a separate line for each object that has a reason."""
+    for resource, group in groupby(items, key=lambda item: kubectl_resource(item.key)):
+        resource_items = tuple(group)
+        if names := [item.key.full_name for item in resource_items if not item.why]:
+            yield f"{resource} {', '.join(truncate_list(names))}"
+        yield from truncate_list(
+            [f"{resource} {item.key.full_name}: {item.why}" for item in resource_items if item.why]
+        )
 
 
-def _reasons(why: Mapping[ObjectKey, str]) -> Iterator[str]:
-    yield from (f"{kubectl_name(key)}: {reason}" for key, reason in why.items())
+def _reason_lines(reasons: Mapping[ObjectKey, str]) -> Iterator[str]:
+    yield from (f"{kubectl_name(key)}: {reason}" for key, reason in reasons.items())
 
 
-def result_lines(made: Recovery, outcome: Outcome) -> Iterator[tuple[str, str]]:
-    """How it ended."""
+def result_lines(recovery: Recovery, outcome: Outcome) -> Iterator[tuple[str, str]]:
+    """Yield labelled lines that say how many objects were recovered, and which are incomplete, changed or failed."""
     failed = outcome.failed
-    done = len(made.written) - len(failed)
-    yield "recovered", f"{done:,} of {pluralize(len(made.written), 'object')}"
-    yield from _incomplete({key: paths for key, paths in made.unknown.items() if key not in failed})
-    yield from (("changed", line) for line in truncate_list(tuple(_reasons(outcome.remarks))))
-    yield from (("failed", line) for line in truncate_list(tuple(_reasons(failed))))
+    done = len(recovery.written) - len(failed)
+    yield "recovered", f"{done:,} of {pluralize(len(recovery.written), 'object')}"
+    yield from _unknown_field_lines({key: paths for key, paths in recovery.unknown.items() if key not in failed})
+    yield from (("changed", line) for line in truncate_list(tuple(_reason_lines(outcome.remarks))))
+    yield from (("failed", line) for line in truncate_list(tuple(_reason_lines(failed))))
 
 
-def recovery_json(snapshot: str, cluster: str, made: Recovery, outcome: Outcome | None = None) -> RecoveryDocument:
-    """Every object with its fate; a plan has no ``outcome``."""
+def recovery_json(snapshot: str, cluster: str, recovery: Recovery, outcome: Outcome | None = None) -> RecoveryDocument:
+    """Build the document that lists every object with its action. ``outcome`` is None for a plan."""
     result = outcome or Outcome({})
     rows = (
         RecoveredObject(
-            resource=it.key.resource,
-            namespace=it.key.namespace,
-            name=it.key.name,
-            fate=it.fate,
-            why=result.remarks.get(it.key, it.why),
-            refused=made.refused.get(it.key, ""),
-            failed=result.failed.get(it.key, ""),
-            unknown_fields=made.unknown.get(it.key, ()),
-            changed_fields=it.changed,
+            resource=item.key.resource,
+            namespace=item.key.namespace,
+            name=item.key.name,
+            fate=item.fate,
+            why=result.remarks.get(item.key, item.why),
+            refused=recovery.refused.get(item.key, ""),
+            failed=result.failed.get(item.key, ""),
+            unknown_fields=recovery.unknown.get(item.key, ()),
+            changed_fields=item.changed,
         )
-        for it in made.items
+        for item in recovery.items
     )
     return RecoveryDocument(
         snapshot=snapshot,
         cluster=cluster,
-        written=None if outcome is None else len(made.written) - len(outcome.failed),
+        written=None if outcome is None else len(recovery.written) - len(outcome.failed),
         objects=tuple(rows),
-        cluster_check=made.cluster_check,
+        cluster_check=recovery.cluster_check,
         missing=tuple(
-            MissingObject(resource=key.resource, name=key.name, needed_by=kubectl_name(user))
-            for key, user in made.missing.items()
+            MissingObject(resource=key.resource, name=key.name, needed_by=kubectl_name(dependent))
+            for key, dependent in recovery.missing.items()
         ),
     )

@@ -1,4 +1,4 @@
-"""The result of a rehearsal, as lines and as JSON. Pure."""
+"""The result of a rehearsal, as text and as JSON."""
 
 from __future__ import annotations
 
@@ -13,15 +13,22 @@ from orchestrator.frozen import Frozen, HashNumber
 
 
 class Content(Frozen):
-    """What a store holds, in two numbers."""
+    """The revision and the HashKV that together identify the content of an etcd store."""
 
     revision: int
     hash_kv: HashNumber
 
 
 class RehearsalDocument(Document):
-    """The verdict and the figures of a rehearsal; ``expected`` is what the file promises. ``api`` is null if no API
-    server was asked; ``host`` is empty if it was on the laptop. The outages are estimates for a real restore."""
+    """The verdict and the measurements of a rehearsal.
+
+    Attributes:
+        host: The host on which the rehearsal ran. It is empty for the laptop.
+        expected: The revision and the HashKV that were computed from the snapshot file.
+        manual_outage_s: The estimated outage of a real restore with the manual strategy.
+        aided_outage_s: The estimated outage of a real restore with the aided strategy.
+        api: The result of the API server check, or null if no API server was started.
+    """
 
     kind: Literal["rehearsal"] = "rehearsal"
     path: str
@@ -40,26 +47,27 @@ class RehearsalDocument(Document):
     api: ApiRehearsal | None
 
 
-def rehearsal_lines(found: Rehearsal) -> Iterator[tuple[str, str]]:
-    """The verdict first, then the figures."""
-    facts, answer = found.snapshot, found.answer
-    if found.is_good:
-        yield "result", "good: etcd has restored the file, and serves exactly what it has"
-    elif found.is_served:
+def rehearsal_lines(rehearsal: Rehearsal) -> Iterator[tuple[str, str]]:
+    """Yield labelled lines with the verdict first, followed by the measurements."""
+    snapshot, served = rehearsal.snapshot, rehearsal.answer
+    if rehearsal.is_good:
+        yield "result", "good: etcd restored the file and serves exactly its content"
+    elif rehearsal.is_served:
         yield "result", "NOT good: etcd serves the file, but the API server cannot read all of it"
     else:
-        yield "result", "NOT good: etcd serves something else than the file has"
-        yield "expected", f"revision {facts.revision}, HashKV {facts.hash_kv}"
-    yield "etcd", f"{found.etcd_version}, on {found.host or 'this laptop'}"
-    yield "revision", str(answer.revision)
-    yield "HashKV", str(answer.hash_kv)
-    yield "content", f"{pluralize(facts.live_keys, 'key')}, {format_size(facts.size_bytes)}"
-    yield "time", f"{format_duration(found.restore_s)} to restore, {format_duration(found.start_s)} until etcd answered"
-    if found.is_good:
-        manual, aided = format_duration(found.manual_outage_s), format_duration(found.aided_outage_s)
+        yield "result", "NOT good: the data that etcd serves differs from the file"
+        yield "expected", f"revision {snapshot.revision}, HashKV {snapshot.hash_kv}"
+    yield "etcd", f"{rehearsal.etcd_version}, on {rehearsal.host or 'this laptop'}"
+    yield "revision", str(served.revision)
+    yield "HashKV", str(served.hash_kv)
+    yield "content", f"{pluralize(snapshot.live_keys, 'key')}, {format_size(snapshot.size_bytes)}"
+    restore_time, start_time = format_duration(rehearsal.restore_s), format_duration(rehearsal.start_s)
+    yield "time", f"{restore_time} to restore, {start_time} until etcd answered"
+    if rehearsal.is_good:
+        manual, aided = format_duration(rehearsal.manual_outage_s), format_duration(rehearsal.aided_outage_s)
         yield "outage", f"about {manual} in a real restore ({aided} if aided), on masters this fast"
-    if found.api:
-        yield from _api_lines(found.api)
+    if rehearsal.api:
+        yield from _api_lines(rehearsal.api)
 
 
 def _api_lines(api: ApiRehearsal) -> Iterator[tuple[str, str]]:
@@ -71,22 +79,22 @@ def _api_lines(api: ApiRehearsal) -> Iterator[tuple[str, str]]:
         yield "not listed", f"{join_names(api.unread)}: only a webhook of the cluster can convert them"
 
 
-def rehearsal_json(path: str, found: Rehearsal) -> RehearsalDocument:
-    """The verdict and the figures."""
-    facts, answer = found.snapshot, found.answer
+def rehearsal_json(path: str, rehearsal: Rehearsal) -> RehearsalDocument:
+    """Build the document with the verdict and the measurements of a rehearsal."""
+    snapshot, served = rehearsal.snapshot, rehearsal.answer
     return RehearsalDocument(
         path=path,
-        host=found.host,
-        is_good=found.is_good,
-        etcd_version=found.etcd_version,
-        revision=answer.revision,
-        hash_kv=answer.hash_kv,
-        expected=Content(revision=facts.revision, hash_kv=facts.hash_kv),
-        live_keys=facts.live_keys,
-        size_bytes=facts.size_bytes,
-        restore_s=round(found.restore_s, 1),
-        start_s=round(found.start_s, 1),
-        manual_outage_s=round(found.manual_outage_s),
-        aided_outage_s=round(found.aided_outage_s),
-        api=found.api,
+        host=rehearsal.host,
+        is_good=rehearsal.is_good,
+        etcd_version=rehearsal.etcd_version,
+        revision=served.revision,
+        hash_kv=served.hash_kv,
+        expected=Content(revision=snapshot.revision, hash_kv=snapshot.hash_kv),
+        live_keys=snapshot.live_keys,
+        size_bytes=snapshot.size_bytes,
+        restore_s=round(rehearsal.restore_s, 1),
+        start_s=round(rehearsal.start_s, 1),
+        manual_outage_s=round(rehearsal.manual_outage_s),
+        aided_outage_s=round(rehearsal.aided_outage_s),
+        api=rehearsal.api,
     )

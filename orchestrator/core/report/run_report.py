@@ -1,7 +1,7 @@
-"""The report of a run that outlives the terminal: one document, from which the pages are made. Pure.
+"""The stored report of a run: one JSON document, from which the HTML and Markdown pages are rendered.
 
-It is written at the end of every attempt, and holds all attempts. Everything in it comes from the plan, from the run's
-history and from its result.
+The report is written at the end of every attempt and covers all attempts. It is built from the plan, the run's history
+and its result.
 """
 
 from __future__ import annotations
@@ -35,15 +35,17 @@ Lines = tuple[tuple[str, str], ...]
 
 
 class Table(Frozen):
-    """Rows of words below a title; the first row is the heading."""
+    """A table of text with a title. The first row is the header."""
 
     title: str
     rows: tuple[tuple[str, ...], ...]
 
 
 class Attempt(Frozen):
-    """One process that carried out the run: who, from where, when, and how it ended. Without ``ended_s`` it was killed,
-    or still runs."""
+    """One process that worked on the run: where and when it ran, and how it ended.
+
+    ``ended_s`` is null if the process was killed or is still running.
+    """
 
     attempt: str
     laptop: str = ""
@@ -56,7 +58,7 @@ class Attempt(Frozen):
 
 
 class StepRecord(Frozen):
-    """One attempt at one step on one host. Moments are seconds since 1970."""
+    """One execution of a step on a host. Times are in seconds since 1970."""
 
     host: str
     step: str
@@ -68,9 +70,15 @@ class StepRecord(Frozen):
 
 
 class Report(Document):
-    """A run, for the ticket and the post-mortem. ``summary`` are the last lines of a run that came to its end, and
-    ``result`` is what it printed with `--json`. ``outage_s`` is without ``paused_s``; without ``outage_ended_s`` the
-    outage goes on."""
+    """The report of a run, for a ticket or a post-mortem.
+
+    Attributes:
+        sentence: The state of the run in one sentence.
+        outage_ended_s: When the outage ended. It is null while the outage continues.
+        outage_s: The length of the outage, not counting ``paused_s``.
+        summary: The closing lines that the run printed, if it reached its end.
+        result: The document that the run prints with `--json`, if it reached its end.
+    """
 
     kind: Literal["report"] = "report"
     cluster: str
@@ -100,7 +108,7 @@ class Report(Document):
 
 @dataclass(frozen=True, slots=True)
 class End:
-    """The end of an attempt that came through: what the report adds to the history."""
+    """The results of an attempt that reached the end of the plan, which the report adds to the run's history."""
 
     result: Result
     total_s: float
@@ -119,9 +127,15 @@ def make_report(
     is_done: bool = False,
     is_running: bool = False,
 ) -> Report:
-    """The report of a run; without ``end``, what the history knows. ``is_done``: the hosts were released."""
-    lasts, attempts = outage(plan, events), _attempts(events)
-    summary = result_lines(plan, end.result, end.total_s, "", end.served)[:-1] if end else ()
+    """Build the report of a run.
+
+    Without ``end``, the report contains only what the events record. ``is_done`` means that the hosts were released.
+    """
+    downtime, attempts = outage(plan, events), _attempts(events)
+    summary = result_lines(plan, end.result, end.total_s, "", end.served)[:-1] if end else ()  # omit the next command
+    outage_s = end.result.outage_s if end else None
+    if outage_s is None and downtime:
+        outage_s = downtime.seconds(now_s)
     return Report(
         cluster=plan.inventory.cluster,
         run=plan.run,
@@ -129,12 +143,12 @@ def make_report(
         plan_sha256=plan.sha256,
         planned_by=plan.made_by,
         written_at_utc=written_at_utc,
-        sentence=_sentence(plan, events, attempts, end, is_done=is_done, is_running=is_running),
+        sentence=_summary_sentence(plan, events, attempts, end, is_done=is_done, is_running=is_running),
         is_complete=is_done or (end is not None and not end.error),
-        outage_began_s=lasts and lasts.began_s,
-        outage_ended_s=lasts and lasts.ended_s,
-        outage_s=end.result.outage_s if end and end.result.outage_s is not None else lasts and lasts.seconds(now_s),
-        paused_s=lasts.paused_s if lasts else 0,
+        outage_began_s=downtime and downtime.began_s,
+        outage_ended_s=downtime and downtime.ended_s,
+        outage_s=outage_s,
+        paused_s=downtime.paused_s if downtime else 0,
         summary=summary,
         identity=(*subject(plan), *identity(plan)),
         lost=all_lost(plan),
@@ -143,13 +157,13 @@ def make_report(
         hosts=tuple(host.name for host in (*plan.inventory.stopped, *plan.inventory.workers)),
         phases=tuple(phase.name.value for phase in plan.phases),
         attempts=attempts,
-        steps=tuple(_step(span, is_done=is_done) for span in spans(events)),
-        tables=(*_proof(plan, end), *_changes(plan)),
+        steps=tuple(_step_record(span, is_done=is_done) for span in spans(events)),
+        tables=(*_proof_tables(plan, end), *_change_tables(plan)),
         result=result_json(plan, end.result, end.total_s, end.evidence, end.served) if end else None,
     )
 
 
-def _sentence(
+def _summary_sentence(
     plan: Plan,
     events: Sequence[Event],
     attempts: Sequence[Attempt],
@@ -168,34 +182,39 @@ def _sentence(
     phase = next((phase for phase in plan.phases if names and phase.name == names[-1]), plan.phases[0])
     if is_running:
         return f"running, in {heading(plan, phase)}"
-    why = attempts[-1].error if attempts else ""
-    return strip_controls(f"stopped in {heading(plan, phase)}{f': {why}' if why else ''}")
+    error = attempts[-1].error if attempts else ""
+    return strip_controls(f"stopped in {heading(plan, phase)}{f': {error}' if error else ''}")
 
 
 def _warnings(plan: Plan) -> Lines:
-    told = gathered((it for it in plan.findings if it.severity is not Severity.INFO), "plan.json has all")
-    return tuple((f"{it.name} {whose}", strip_controls(it.what)) for whose, it in told)
+    groups = gathered(
+        (finding for finding in plan.findings if finding.severity is not Severity.INFO), "plan.json has all"
+    )
+    return tuple((f"{finding.name} {hosts}", strip_controls(finding.what)) for hosts, finding in groups)
 
 
 def _attempts(events: Sequence[Event]) -> tuple[Attempt, ...]:
-    """The attempts of the journal; without it, those that left markers on the hosts."""
-    found: dict[str, Attempt] = {}
+    """Return the attempts that the journal records, or, without a journal, those that left markers on the hosts."""
+    attempts: dict[str, Attempt] = {}
     for event in events:
         at_s, name = seconds_of(event), str(event.get("attempt", ""))
         if at_s is None:
             continue
-        if event.get("kind") == "attempt" or (name and name not in found):
-            told = {key: str(event.get(key, "")) for key in ("laptop", "tool_version", "tool_build")}
-            found[name] = Attempt(attempt=name, began_s=at_s, **told)
-        elif event.get("kind") == "attempt-ended" and found:
-            last = list(found.values())[-1]
+        if event.get("kind") == "attempt" or (name and name not in attempts):
+            details = {key: str(event.get(key, "")) for key in ("laptop", "tool_version", "tool_build")}
+            attempts[name] = Attempt(attempt=name, began_s=at_s, **details)
+        elif event.get("kind") == "attempt-ended" and attempts:
+            last = list(attempts.values())[-1]
             code, error = event.get("exit_code"), strip_controls(str(event.get("error", "")))
-            found[last.attempt] = last.model_copy(update={"ended_s": at_s, "exit_code": code, "error": error})
-    return tuple(found.values())
+            attempts[last.attempt] = last.model_copy(update={"ended_s": at_s, "exit_code": code, "error": error})
+    return tuple(attempts.values())
 
 
-def _step(span: Span, *, is_done: bool) -> StepRecord:
-    """A step. A reboot leaves no end on its host: if the run is complete, a look has proven it."""
+def _step_record(span: Span, *, is_done: bool) -> StepRecord:
+    """Convert the time span of a step to a record.
+
+    A reboot leaves no end marker on its host. If the run is complete, a probe has proven that the reboot succeeded.
+    """
     return StepRecord(
         host=span.host,
         step=span.step,
@@ -207,20 +226,21 @@ def _step(span: Span, *, is_done: bool) -> StepRecord:
     )
 
 
-def _proof(plan: Plan, end: End | None) -> tuple[Table, ...]:
+def _proof_tables(plan: Plan, end: End | None) -> tuple[Table, ...]:
     if end is None or end.evidence is None or plan.restored is None:
         return ()
-    rows = (("", "What etcd says"), *evidence_lines(end.evidence))
+    rows = (("", "What etcd reports"), *evidence_lines(end.evidence))
     members = tuple(member_rows(end.evidence, plan.restored)) if end.evidence.members else ()
     return Table(title="Proof: what each member holds", rows=members), Table(title="Evidence", rows=rows)
 
 
-def _changes(plan: Plan) -> tuple[Table, ...]:
-    """What was created, changed and deleted since the snapshot."""
+def _change_tables(plan: Plan) -> tuple[Table, ...]:
+    """Return the tables of the objects that were created, changed and deleted since the snapshot."""
     if plan.cost is None:
         return ()
     compared = Table(
-        title="The snapshot and the cluster before", rows=(("", "What was compared"), *cost_lines(plan.cost))
+        title="The snapshot and the cluster before the restore",
+        rows=(("", "What was compared"), *cost_lines(plan.cost)),
     )
     tables = [
         Table(title=change_heading(plan.cost, change), rows=(("number", "resource", "first names"), *rows))
@@ -231,17 +251,17 @@ def _changes(plan: Plan) -> tuple[Table, ...]:
 
 
 def phase_rows(report: Report) -> tuple[tuple[str, ...], ...]:
-    """Each phase with its duration over all attempts, and the steps that failed in it."""
+    """Return a header and a row for each phase, with its duration over all attempts and the steps that failed."""
     rows: list[tuple[str, ...]] = [("phase", "took", "steps", "failed")]
     for name in report.phases:
         steps = [step for step in report.steps if phase_of(step.step) == name]
         if steps:
             last_s = max(step.ended_s or step.began_s for step in steps)
             took = format_duration(last_s - min(step.began_s for step in steps))
-            failed = "; ".join(
-                truncate_list([f"{it.step} on {it.host}: {it.reason or 'no end'}" for it in steps if not it.ok])
-            )
-            rows.append((name, took, str(len(steps)), failed))
+            failures = [
+                f"{step.step} on {step.host}: {step.reason or 'did not finish'}" for step in steps if not step.ok
+            ]
+            rows.append((name, took, str(len(steps)), "; ".join(truncate_list(failures))))
     return tuple(rows)
 
 

@@ -1,6 +1,6 @@
-"""The runbook: a plan as commands that a person types, host by host and phase by phase. Pure.
+"""Render a plan as a runbook: a page of commands that an operator types, phase by phase and host by host.
 
-It is the same plan: each command names steps and checks, and `runbook_files` has what they run.
+The commands only name the plan's steps and checks. `runbook_files` generates the scripts that they run.
 """
 
 from __future__ import annotations
@@ -27,40 +27,53 @@ from orchestrator.core.text import pluralize, printable, shell_line
 TEMPLATE = "report/runbook.md"
 HERE = ("the machine with this runbook",)
 _MARKUP = re.compile(r"[\\`*\[\]<>&~$]|(?<![^\W_])_|_(?![^\W_])|:(?=//)|(?<=www)\.|^[#+=-]")
-"""What Markdown, or GitHub's dialect, reads as markup or as a link. An underscore within a word is none."""
+"""Text that Markdown, or GitHub's dialect, reads as markup or as a link. An underscore within a word is not markup."""
 
 
 @dataclass(frozen=True, slots=True)
 class Typed:
-    """Commands for a shell on each of some machines. ``shows`` is what each must print at its end; ``is_barrier``: on
-    all of them before anybody continues."""
+    """A block of commands that the operator types on one or more machines.
 
-    where: tuple[str, ...]
+    Attributes:
+        machines: The machines on which to type the commands.
+        lines: The commands.
+        expected_output: The text with which the output must end on each machine.
+        instruction: The text that introduces the block.
+        is_barrier: Whether all machines must show the expected output before the operator continues.
+    """
+
+    machines: tuple[str, ...]
     lines: tuple[str, ...]
-    shows: str = ""
-    words: str = ""
+    expected_output: str = ""
+    instruction: str = ""
     is_barrier: bool = False
 
 
 @dataclass(frozen=True, slots=True)
 class Section:
-    """One phase: its steps with their meaning, and what to type."""
+    """The part of the runbook for one phase.
+
+    Attributes:
+        no_return: Whether this phase is the point of no return.
+        steps: The name and the title of each step.
+        blocks: The commands to type.
+    """
 
     heading: str
     title: str
     note: str
     no_return: bool
     steps: tuple[tuple[str, str], ...]
-    typed: tuple[Typed, ...]
+    blocks: tuple[Typed, ...]
 
 
 def markdown_text(text: object) -> str:
-    """Return text as one line that Markdown shows literally."""
+    """Return the text as one line, escaped so that Markdown shows it literally."""
     return _MARKUP.sub(r"\\\g<0>", printable(str(text)))
 
 
 def runbook(plan: Plan, templates: Mapping[str, str], name: str) -> str:
-    """The whole page. ``name`` is the name of its file."""
+    """Render the runbook as Markdown. ``name`` is the name of the runbook's file, which its commands refer to."""
     environment = Environment(
         loader=DictLoader({TEMPLATE: templates[TEMPLATE]}),
         autoescape=False,  # noqa: S701 - Markdown
@@ -75,30 +88,32 @@ def runbook(plan: Plan, templates: Mapping[str, str], name: str) -> str:
         here=HERE[0],
         lost=all_lost(plan),
         hosts=[(plan.inventory.host(host), plan.host_keys.get(host, "")) for host in hosts],
-        prepare=[_prepare(plan, host, name) for host in hosts],
+        prepare=[_prepare_command(plan, host, name) for host in hosts],
         extract=f"sed -n '/^{BEGIN}/,/^{END}/p' {shell_line([name])}",
-        folders={host: folder_of(plan, host) for host in hosts},
+        directories={host: folder_of(plan, host) for host in hosts},
         sections=[_section(plan, phase) for phase in plan.phases],
         files=block(plan, templates),
     )
 
 
-def _prepare(plan: Plan, host: str, name: str) -> str:
-    """The command that writes the files on a host."""
+def _prepare_command(plan: Plan, host: str, name: str) -> str:
+    """Return the command that installs the runbook's scripts on a host."""
     return f"sed -n '/^{BEGIN}/,/^{END}/p' {shell_line([name])} | {_over_ssh(plan, host, f'sh -s {host}')}"
 
 
 def _over_ssh(plan: Plan, host: str, command: str) -> str:
-    """The command line that runs a command as root on a host, from a machine that reaches it by SSH."""
-    it = plan.inventory.host(host)
-    if it.user != "root" and it.sudo is not Sudo.NEVER:
+    """Return a command line that runs ``command`` as root on a host over SSH."""
+    target = plan.inventory.host(host)
+    if target.user != "root" and target.sudo is not Sudo.NEVER:
         command = f"sudo {command}"
-    jumps = ",".join(_login(jump) + (f":{jump.port}" if jump.port else "") for jump in plan.inventory.jumps(it))
-    words = ["ssh", *(("-F", str(it.config)) if it.config else ()), *(("-i", str(it.key)) if it.key else ())]
-    words += [f"-oUserKnownHostsFile={' '.join(map(str, it.known_hosts))}"] if it.known_hosts else []
-    words += ["-p", str(it.port)] if it.port else []
-    words += ["-J", jumps] if jumps else []
-    return shell_line((*words, _login(it), command))
+    jumps = ",".join(_login(jump) + (f":{jump.port}" if jump.port else "") for jump in plan.inventory.jumps(target))
+    argv = ["ssh"]
+    argv += ["-F", str(target.config)] if target.config else []
+    argv += ["-i", str(target.key)] if target.key else []
+    argv += [f"-oUserKnownHostsFile={' '.join(map(str, target.known_hosts))}"] if target.known_hosts else []
+    argv += ["-p", str(target.port)] if target.port else []
+    argv += ["-J", jumps] if jumps else []
+    return shell_line((*argv, _login(target), command))
 
 
 def _login(host: Host) -> str:
@@ -107,11 +122,11 @@ def _login(host: Host) -> str:
 
 # --- Phases ---------------------------------------------------------------------------------------------
 
-_ORDERS = {
+_ORDER_INSTRUCTIONS = {
     Order.PARALLEL: "",
     Order.SEQUENCE: "One host after the other, in this order.",
     Order.STAGGERED: "One host right after the other: do not wait for etcd.",
-    Order.ROLLING: "{batch} at a time. Continue when `kubectl get nodes` shows `Ready` for it.",
+    Order.ROLLING: "{batch} at a time. Continue when `kubectl get nodes` shows the restarted nodes as `Ready`.",
 }
 
 
@@ -119,94 +134,103 @@ def _section(plan: Plan, phase: Phase) -> Section:
     return Section(
         heading=heading(plan, phase),
         title=phase.title,
-        note="" if phase.name is PhaseName.STAGE else printable(phase.note),  # it is about transfers by a laptop
+        note="" if phase.name is PhaseName.STAGE else printable(phase.note),  # that note describes the laptop's uploads
         no_return=phase is point_of_no_return(plan),
         steps=tuple({step.name: printable(step.title) for step in phase.steps}.items()),
-        typed=tuple(_merged(_typed(plan, phase))),
+        blocks=tuple(_merge_blocks(_phase_blocks(plan, phase))),
     )
 
 
-def _merged(found: Iterable[Typed]) -> Iterator[Typed]:
-    """Blocks with the same commands for several hosts are one; so are those for the machine with the runbook."""
-    for _, group in groupby(found, lambda it: replace(it, where=(), lines=() if it.where == HERE else it.lines)):
-        same = tuple(group)
-        hosts = tuple(dict.fromkeys(host for it in same for host in it.where))
-        lines = tuple(dict.fromkeys(line for it in same for line in it.lines))
-        words = "" if same[0].words == _ORDERS[Order.SEQUENCE] and len(hosts) == 1 else same[0].words
-        yield replace(same[0], where=hosts, lines=lines, words=words)
+def _merge_blocks(blocks: Iterable[Typed]) -> Iterator[Typed]:
+    """Merge consecutive blocks that have the same commands, or that all run on the machine with the runbook."""
+
+    def merge_key(commands: Typed) -> Typed:
+        return replace(commands, machines=(), lines=() if commands.machines == HERE else commands.lines)
+
+    for _, group in groupby(blocks, merge_key):
+        similar = tuple(group)
+        hosts = tuple(dict.fromkeys(host for commands in similar for host in commands.machines))
+        lines = tuple(dict.fromkeys(line for commands in similar for line in commands.lines))
+        instruction = similar[0].instruction
+        if instruction == _ORDER_INSTRUCTIONS[Order.SEQUENCE] and len(hosts) == 1:
+            instruction = ""
+        yield replace(similar[0], machines=hosts, lines=lines, instruction=instruction)
 
 
-def _typed(plan: Plan, phase: Phase) -> Iterator[Typed]:
-    """What to type in a phase, in this order."""
-    if looks := before(phase):
-        yield _check(f"before.{phase.name}", [look.host for look in looks])
+def _phase_blocks(plan: Plan, phase: Phase) -> Iterator[Typed]:
+    """Yield the command blocks of a phase, in the order in which they are typed."""
+    if queries := before(phase):
+        yield _check_block(f"before.{phase.name}", [query.host for query in queries])
     for steps in _rounds(phase):
-        yield from (typed for step in steps for typed in _elsewhere(plan, step))
-        hosts: dict[str, list[Step]] = {}
-        for step in steps:  # every master records the end of a hook on the laptop
+        yield from (commands for step in steps for commands in _local_blocks(plan, step))
+        steps_by_host: dict[str, list[Step]] = {}
+        for step in steps:  # every master records that a laptop hook has finished
             for host in plan.masters if isinstance(step.act, LocalHook) else (step.host,):
-                hosts.setdefault(host, []).append(step)
-        yield from (_step(phase, host, own) for host, own in hosts.items())
+                steps_by_host.setdefault(host, []).append(step)
+        yield from (_step_block(phase, host, host_steps) for host, host_steps in steps_by_host.items())
         if phase.order is not Order.ROLLING:
-            yield from (_check(own[-1].name, [host]) for host, own in hosts.items() if waits(own[-1]))
+            yield from (_check_block(last.name, [host]) for host, (*_, last) in steps_by_host.items() if waits(last))
     if phase.barrier:
-        words = "All must show the same cluster id." if phase.barrier.judge is Judge.AGREE else ""
-        yield _check(phase.name, [look.host for look in phase.barrier.looks], words)
+        instruction = "All must show the same cluster id." if phase.barrier.judge is Judge.AGREE else ""
+        yield _check_block(phase.name, [query.host for query in phase.barrier.looks], instruction)
 
 
 def _rounds(phase: Phase) -> Iterator[Sequence[Step]]:
-    """The steps that may follow one another without a look at what they did: of one host, or of all."""
+    """Split a phase into rounds: groups of steps that can run without a check between them.
+
+    In a sequential phase, a round has the steps of one host. Otherwise it has steps of all hosts.
+    """
     if phase.order is Order.SEQUENCE:
         yield from (tuple(steps) for _, steps in groupby(phase.steps, lambda step: step.host))
         return
-    hosts: dict[str, list[list[Step]]] = {}
+    rounds_by_host: dict[str, list[list[Step]]] = {}
     for step in phase.steps:
-        rounds = hosts.setdefault(step.host, [[]])
+        rounds = rounds_by_host.setdefault(step.host, [[]])
         rounds[-1].append(step)
         if waits(step):
             rounds.append([])
-    for together in zip_longest(*hosts.values(), fillvalue=[]):
-        yield tuple(step for steps in together for step in steps)
+    for same_round in zip_longest(*rounds_by_host.values(), fillvalue=[]):
+        yield tuple(step for steps in same_round for step in steps)
 
 
-def _step(phase: Phase, host: str, steps: Sequence[Step]) -> Typed:
-    """The command for these steps of one host."""
-    words = _ORDERS[phase.order].format(batch=pluralize(phase.batch, "host"))
+def _step_block(phase: Phase, host: str, steps: Sequence[Step]) -> Typed:
+    """Return the block that runs these steps on one host."""
+    instruction = _ORDER_INSTRUCTIONS[phase.order].format(batch=pluralize(phase.batch, "host"))
     if questions := [step.act.question for step in steps if isinstance(step.act, Pause)]:
-        words = markdown_text(questions[0])
+        instruction = markdown_text(questions[0])
     if isinstance(steps[-1].act, Reboot):
-        return Typed((host,), (shell_line(steps[-1].act.argv),), words=words)
+        return Typed((host,), (shell_line(steps[-1].act.argv),), instruction=instruction)
     names, last = " ".join(step.name for step in steps), steps[-1].name
     if phase.order is Order.ROLLING and waits(steps[-1]):
-        return Typed((host,), (f"./step {names} && ./check {last}",), f"{last}: yes", words)
-    return Typed((host,), (f"./step {names}",), f"{last}: done", words)
+        return Typed((host,), (f"./step {names} && ./check {last}",), f"{last}: yes", instruction)
+    return Typed((host,), (f"./step {names}",), f"{last}: done", instruction)
 
 
-def _check(name: str, hosts: Sequence[str], words: str = "") -> Typed:
-    return Typed(tuple(dict.fromkeys(hosts)), (f"./check {name}",), f"{name}: yes", words, is_barrier=True)
+def _check_block(name: str, hosts: Sequence[str], instruction: str = "") -> Typed:
+    return Typed(tuple(dict.fromkeys(hosts)), (f"./check {name}",), f"{name}: yes", instruction, is_barrier=True)
 
 
-# --- What other machines do for a host ------------------------------------------------------------------
+# --- Commands for the machine with the runbook ----------------------------------------------------------
 
 
-def _elsewhere(plan: Plan, step: Step) -> Iterator[Typed]:
-    """The copy of a file to a host, or a hook that runs on no host."""
+def _local_blocks(plan: Plan, step: Step) -> Iterator[Typed]:
+    """Yield the commands that a step needs on the machine with the runbook: a file copy or a laptop hook."""
     match step.act:
         case Push() as push if not step.repairs:
-            into = _over_ssh(plan, step.host, f"tee {shlex.quote(push.path)} >/dev/null")
+            upload = _over_ssh(plan, step.host, f"tee {shlex.quote(push.path)} >/dev/null")
             if push.source_host:
                 source = _over_ssh(plan, push.source_host, shlex.join(("cat", push.source_path)))
-                yield Typed(HERE, (f"{source} | {into}",), words=f"Copy the file of {push.source_host}.")
+                yield Typed(HERE, (f"{source} | {upload}",), instruction=f"Copy the file from {push.source_host}.")
             else:
                 is_tool = plan.tool is not None and push.sha256 == plan.tool.sha256
                 path = plan.tool.path if plan.tool and is_tool else plan.snapshot_path
-                words = f"Copy this file, unpacked. Its sha256 is {push.sha256}."
-                yield Typed(HERE, (f"{into} <{shell_line([path])}",), words=words)
+                instruction = f"Copy this file, uncompressed. Its sha256 is {push.sha256}."
+                yield Typed(HERE, (f"{upload} <{shell_line([path])}",), instruction=instruction)
         case LocalHook() as hook:
             first = plan.masters[0]
-            known = _over_ssh(
+            fetch_plan = _over_ssh(
                 plan, first, shlex.join(("cat", f"{plan.inventory.host(first).paths.state}/{plan.run}/plan.json"))
             )
-            words = "Run your hook for the persistent volumes. All masters are down until you continue."
-            run = f'ORCHESTRATOR_FACTS="$PWD/plan.json" {shell_line(hook.command_line)}'
-            yield Typed(HERE, (f"{known} >plan.json", run), words=words)
+            instruction = "Run your hook for the persistent volumes. All masters are down until you continue."
+            run_hook = f'ORCHESTRATOR_FACTS="$PWD/plan.json" {shell_line(hook.command_line)}'
+            yield Typed(HERE, (f"{fetch_plan} >plan.json", run_hook), instruction=instruction)

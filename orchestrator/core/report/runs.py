@@ -1,4 +1,4 @@
-"""The runs that a cluster has seen, as rows and as JSON. Pure."""
+"""The history of a cluster's runs, as a table and as JSON."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ HEADINGS = ("run", "kind", "when", "outcome")
 
 
 def run_rows(history: RunHistory, now_s: float) -> Iterator[tuple[str, ...]]:
-    """Yield ``HEADINGS``, and a row for each run, the newest first."""
+    """Yield a header and a row for each run, newest first."""
     rows = [(run, "?", "?", "unreadable") for run in history.unreadable]
     rows += [
         (run.plan.run, run.plan.kind, f"{format_duration(now_s - moment(run.plan.made_at_utc))} ago", outcome(run))
@@ -28,7 +28,7 @@ def run_rows(history: RunHistory, now_s: float) -> Iterator[tuple[str, ...]]:
 
 
 def left_lines(run: PastRun, inventory: str) -> tuple[tuple[str, str], ...]:
-    """What a run still keeps, and the commands that undo it or delete that."""
+    """Return labelled lines with the data that a run still keeps, and the commands that undo the run or delete it."""
     if not run.can:
         return ()
     commands = ((command, suggest_command(command, run.plan.run).line(inventory)) for command in run.can)
@@ -37,7 +37,7 @@ def left_lines(run: PastRun, inventory: str) -> tuple[tuple[str, str], ...]:
 
 
 def outcome(run: PastRun) -> str:
-    """How a run ended, in a few words."""
+    """Say in a few words how a run ended."""
     if run.undone_by:
         return f"undone by {run.undone_by}"
     if run.stopped_in:
@@ -46,7 +46,7 @@ def outcome(run: PastRun) -> str:
 
 
 def runs_json(cluster: str, history: RunHistory, silent: Sequence[str] = (), down: Down | None = None) -> RunsDocument:
-    """The runs that the masters know, the newest first. ``silent`` are the hosts that do not answer."""
+    """Build the document that lists the runs that are recorded on the masters, newest first."""
     return RunsDocument(
         cluster=cluster,
         runs=tuple(run_json(run) for run in history.runs),
@@ -57,7 +57,7 @@ def runs_json(cluster: str, history: RunHistory, silent: Sequence[str] = (), dow
 
 
 def run_json(run: PastRun) -> RunEntry:
-    """A run as `runs --json` lists it."""
+    """Build the entry for one run in the output of `runs --json`."""
     return RunEntry(
         run=run.plan.run,
         kind=run.plan.kind,

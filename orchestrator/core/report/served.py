@@ -1,4 +1,4 @@
-"""What the API servers serve after a run, as words. Pure."""
+"""The lines that report the check of the API servers after a run."""
 
 from __future__ import annotations
 
@@ -8,25 +8,27 @@ from orchestrator.core.text import join_names, pluralize, truncate_list
 Lines = tuple[tuple[str, str], ...]
 
 
-def served_lines(found: Served) -> Lines:
-    """A line that says what is proven, or one for each failure with its remedy; then what was not asked, and why."""
-    lines = [("API servers", _verdict(found))]
-    lines += [("API fault", text) for text in truncate_list([f"{it}; {it.remedy}" for it in found.failures])]
-    lines += [("not checked", text) for text in truncate_list(found.unchecked)]
-    if found.uncounted:
-        lines.append(("not counted", f"{join_names(found.uncounted)}: no API serves them"))
+def served_lines(check: Served) -> Lines:
+    """Return labelled lines with the verdict, each failure with its remedy, and what was not checked and why."""
+    lines = [("API servers", _verdict(check))]
+    lines += [
+        ("API fault", text) for text in truncate_list([f"{failure}; {failure.remedy}" for failure in check.failures])
+    ]
+    lines += [("not checked", text) for text in truncate_list(check.unchecked)]
+    if check.uncounted:
+        lines.append(("not counted", f"{join_names(check.uncounted)}: no API serves them"))
     return tuple(lines)
 
 
-def _verdict(found: Served) -> str:
-    total, asked = len(found.answers), found.asked
-    ready = f"{sum(it.is_ready for it in found.answers)} of {total} ready"
-    if found.failures:
-        return f"not proven: {ready}, {pluralize(len(found.failures), 'failure')}"
-    if not asked:
+def _verdict(check: Served) -> str:
+    total, checked = len(check.answers), check.asked
+    ready = f"{sum(server.is_ready for server in check.answers)} of {total} ready"
+    if check.failures:
+        return f"not proven: {ready}, {pluralize(len(check.failures), 'failure')}"
+    if not checked:
         return f"not proven: {ready}, and nothing more could be checked"
-    held = f"hold the snapshot's objects ({pluralize(found.counted, 'resource')}), " if found.counted else ""
-    nodes = f"{pluralize(found.ready_nodes, 'Node')} Ready"
-    if found.unchecked:
-        return f"checked in part: {len(asked)} of {total} answer, {held}{nodes}"
-    return f"proven: {len(asked)} of {total} answer, {held}watches fresh, controllers at work, {nodes}"
+    objects = f"hold the snapshot's objects ({pluralize(check.counted, 'resource')}), " if check.counted else ""
+    nodes = f"{pluralize(check.ready_nodes, 'Node')} Ready"
+    if check.unchecked:
+        return f"partly checked: {len(checked)} of {total} respond, {objects}{nodes}"
+    return f"proven: {len(checked)} of {total} respond, {objects}watches fresh, controllers running, {nodes}"

@@ -1,4 +1,4 @@
-"""The steps of a plan as words and rows."""
+"""Lines and table rows that describe the steps of a plan, its probes, and the exact commands that they run."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from orchestrator.core.timeouts import STAGGER_S
 
 @dataclass(frozen=True, slots=True)
 class Row:
-    """One line of a phase: a step that is the same on several hosts."""
+    """One row in the table of a phase: a step, its title, and all hosts that run it."""
 
     hosts: tuple[str, ...]
     name: str
@@ -26,14 +26,15 @@ class Row:
 
 
 def conditions(plan: Plan, phase: Phase) -> Lines:
-    """The order of a phase's steps, and what must be true before the phase, at each step, and after the phase."""
+    """Return labelled lines with the order of a phase's steps, and what must hold before, during and after it."""
     lines = []
     if phase.requires:
         lines.append(("needs", probe_words(plan, phase.requires)))
-    if order := _order_words(phase):
+    if order := _describe_order(phase):
         lines.append(("order", order))
-    if each := next((step.done_if for step in phase.steps if step.done_if and step.done_if.judge is Judge.NODE), None):
-        lines.append(("each", probe_words(plan, each)))
+    step_probes = (step.done_if for step in phase.steps if step.done_if)
+    if node_probe := next((probe for probe in step_probes if probe.judge is Judge.NODE), None):
+        lines.append(("each", probe_words(plan, node_probe)))
     lines += _hosts_diff(plan, phase)
     if phase.note:
         lines.append(("note", printable(phase.note)))
@@ -43,7 +44,7 @@ def conditions(plan: Plan, phase: Phase) -> Lines:
 
 
 def _hosts_diff(plan: Plan, phase: Phase) -> Lines:
-    """The lines added to hosts files, as in a diff; masters with equal lines are one group."""
+    """Return the additions to the hosts files as a diff. Masters with the same additions are listed together."""
     blocks: dict[str, list[str]] = {}
     for step in phase.steps:
         if isinstance(step.act, Script) and step.act.file == "resolve/hosts.sh":
@@ -58,26 +59,26 @@ def _hosts_diff(plan: Plan, phase: Phase) -> Lines:
     return tuple(lines)
 
 
-def _order_words(phase: Phase) -> str:
-    """The order of the hosts in words; empty if all act at once."""
+def _describe_order(phase: Phase) -> str:
+    """Describe the order in which the hosts run their steps. The result is empty if all run at once."""
     if phase.order is Order.SEQUENCE and len({step.host for step in phase.steps}) > 1:
         return "one host after another"
     if phase.order is Order.STAGGERED and len({step.host for step in phase.steps}) > 1:
-        return f"members start host by host: the next when the former is done, or after {STAGGER_S:.0f} s"
+        return f"members start one by one, each when the previous one is done or after {STAGGER_S:.0f} s"
     if phase.order is Order.ROLLING and phase.steps:
-        end = f"more than {pluralize(phase.max_failures, 'failure')}" if phase.max_failures else "a failure"
-        return f"{pluralize(phase.batch, 'host')} at a time; no more batches after {end}"
+        limit = f"more than {pluralize(phase.max_failures, 'failure')}" if phase.max_failures else "a failure"
+        return f"{pluralize(phase.batch, 'host')} at a time; no more batches after {limit}"
     return ""
 
 
 def rows(plan: Plan, phase: Phase) -> tuple[Row, ...]:
-    """The steps of a phase; steps with equal words on several hosts are one row."""
+    """Return the table rows of a phase. Steps with the same name and title on several hosts share a row."""
     groups: dict[tuple[str, str], list[Step]] = {}
     for step in phase.steps:
         groups.setdefault((step.name, step.title), []).append(step)
     return tuple(
         Row(
-            hosts=tuple(_where(step) for step in steps),
+            hosts=tuple(_step_host(step) for step in steps),
             name=name,
             what=printable(title),
         )
@@ -85,12 +86,12 @@ def rows(plan: Plan, phase: Phase) -> tuple[Row, ...]:
     )
 
 
-def _where(step: Step) -> str:
+def _step_host(step: Step) -> str:
     return "this laptop" if isinstance(step.act, LocalHook) else step.host
 
 
 def act_words(plan: Plan, step: Step) -> str:
-    """The exact command of a step, or words for an act that is not a command."""
+    """Return the exact command of a step, or a description if its action is not a command."""
     match step.act:
         case Exec(argv=argv) | Reboot(argv=argv):
             return shell_line(argv)
@@ -107,69 +108,72 @@ def act_words(plan: Plan, step: Step) -> str:
 
 
 def probe_words(plan: Plan, probe: Probe) -> str:
-    """What a probe asks, which hosts, and how long it may take."""
-    hosts = tuple(dict.fromkeys(look.host for look in probe.looks))
+    """Describe what a probe checks, on which hosts, and how long it may take."""
+    hosts = tuple(dict.fromkeys(query.host for query in probe.looks))
     match probe.judge:
         case Judge.AGREE | Judge.MEMBER:
-            words = (
+            description = (
                 f"HashKV {probe.expect['hash_kv']} at revision {probe.expect['revision']} and a new raft log on "
                 f"{hosts_words(plan, hosts)}"
             )
             if probe.judge is Judge.AGREE:
-                words += "; one cluster id, a quorum, and no restore scheduled"
+                description += "; one cluster id, a quorum, and no restore scheduled"
         case Judge.EQUAL:
-            words = f"one HashKV at one revision on {hosts_words(plan, hosts)}; one cluster id, a quorum"
+            description = f"one HashKV at one revision on {hosts_words(plan, hosts)}; one cluster id, a quorum"
             if cluster_id := probe.expect.get("cluster_id"):
-                words += f"; the cluster id is {cluster_id}, as before"
+                description += f"; the cluster id is {cluster_id}, as before"
         case Judge.NODE:
-            words = "the host has restarted, and its Node has been Ready since"
+            description = "the host has restarted, and its Node has been Ready since"
         case Judge.EXIT:
-            asked = dict.fromkeys(_question(plan, look.call) for look in probe.looks)
-            words = f"on {hosts_words(plan, hosts)}: {'; '.join(asked)}"
+            conditions_checked = dict.fromkeys(_describe_query(plan, query.call) for query in probe.looks)
+            description = f"on {hosts_words(plan, hosts)}: {'; '.join(conditions_checked)}"
     since = f" since phase {probe.since}" if probe.since else ""
     times = [f"for {format_duration(probe.dwell_s)}{since}"] if probe.dwell_s else []
     times += [f"within {format_duration(probe.wait_s)}"] if probe.wait_s else []
-    return printable(f"{words} ({', '.join(times)})" if times else words)
+    return printable(f"{description} ({', '.join(times)})" if times else description)
 
 
 def commands(plan: Plan, phase: Phase) -> tuple[tuple[str, str, str], ...]:
-    """`run` or `look`, the hosts, and the exact command, for every act and every look of the phase."""
+    """Return a (verb, hosts, command) row for every command in a phase.
+
+    The verb is `run` for an action and `look` for a query.
+    """
     probes = (phase.requires, *(step.done_if for step in phase.steps), phase.barrier)
-    said = [("run", act_words(plan, step), _where(step)) for step in phase.steps]
-    said += [
-        ("look", shell_line(plan.command(look.call).words), look.host)
+    calls = [("run", act_words(plan, step), _step_host(step)) for step in phase.steps]
+    calls += [
+        ("look", shell_line(plan.command(query.call).words), query.host)
         for probe in probes
         if probe
-        for look in probe.looks
+        for query in probe.looks
     ]
     hosts: dict[tuple[str, str], dict[str, None]] = {}
-    for verb, command, host in said:
+    for verb, command, host in calls:
         hosts.setdefault((verb, command), {})[host] = None
-    lines = [(verb, hosts_words(plan, tuple(where)), command) for (verb, command), where in hosts.items()]
-    return tuple(_like_one_another(plan, lines))
+    lines = [(verb, hosts_words(plan, tuple(names)), command) for (verb, command), names in hosts.items()]
+    return tuple(_collapse_worker_commands(plan, lines))
 
 
-def _like_one_another(plan: Plan, lines: Sequence[tuple[str, str, str]]) -> Iterator[tuple[str, str, str]]:
-    """Truncates commands that differ only in a worker's name: the first, and the number of the others."""
+def _collapse_worker_commands(plan: Plan, lines: Sequence[tuple[str, str, str]]) -> Iterator[tuple[str, str, str]]:
+    """Collapse many commands that differ only in a worker's name into the first one and a count of the others."""
     workers = {name for host in plan.inventory.workers for name in (host.name, host.node)}
-    alike: dict[tuple[str, str, str], list[tuple[str, str, str]]] = {}
+    by_pattern: dict[tuple[str, str, str], list[tuple[str, str, str]]] = {}
     for line in lines:
-        verb, where, command = line
-        words = " ".join(_without(workers, word) for word in command.split(" "))
-        alike.setdefault((verb, "WORKER" if where in workers else where, words), []).append(line)
-    for (verb, where, _), same in alike.items():
-        if len(same) <= MAX_LISTED:
-            yield from same
+        verb, hosts, command = line
+        pattern = " ".join(_mask_worker_name(workers, word) for word in command.split(" "))
+        by_pattern.setdefault((verb, "WORKER" if hosts in workers else hosts, pattern), []).append(line)
+    for (verb, hosts, _), similar in by_pattern.items():
+        if len(similar) <= MAX_LISTED:
+            yield from similar
         else:
-            yield same[0]
-            yield verb, where, f"({len(same) - 1:,} more, each with another worker's name)"
+            yield similar[0]
+            yield verb, hosts, f"({len(similar) - 1:,} more, each with another worker's name)"
 
 
-def _without(workers: set[str], word: str) -> str:
-    """The word, or `NAME=WORKER` if it names a worker."""
+def _mask_worker_name(workers: set[str], word: str) -> str:
+    """Replace a worker's name with `WORKER`, if it is the whole word or the value in `NAME=VALUE`."""
     name, equals, value = word.rpartition("=")
     return f"{name}{equals}WORKER" if value in workers else word
 
 
-def _question(plan: Plan, call: Exec | Script) -> str:
+def _describe_query(plan: Plan, call: Exec | Script) -> str:
     return call.question or (call.file if isinstance(call, Script) else f"`{shell_line(call.argv)}` succeeds")
