@@ -1,0 +1,1 @@
+"""The generator of the schema table that is used to decode Kubernetes objects stored as protobuf."""

@@ -1,7 +1,8 @@
-"""``python -m tools.schema``: writes the table of Kubernetes' built-in kinds, from its Go modules.
+"""Generate the schema table of the built-in Kubernetes kinds from Kubernetes' Go modules.
 
-A field's number never changes, and a removed one is not used again. So the tables of several releases are one table:
-a snapshot may hold objects that its own release no longer serves.
+Run it with ``python -m tools.schema``. The table covers several releases, because a snapshot may contain objects that
+its own release does not serve any more. The releases can be merged because a protobuf field number never changes and
+is never reused.
 """
 
 from __future__ import annotations
@@ -19,46 +20,49 @@ from tools.schema.go_types import Package, Types, read_package, short
 
 RELEASES = ("0.20.15", "0.22.17", "0.25.16", "0.28.15", "0.31.14", "0.34.5", "0.37.0")
 MODULES = ("api", "apimachinery", "apiextensions-apiserver", "kube-aggregator")
-SKIPPED = ("testdata", "internal", "fake", "clientset", "informers", "listers", "applyconfiguration")
+SKIPPED_DIRECTORIES = ("testdata", "internal", "fake", "clientset", "informers", "listers", "applyconfiguration")
 
 
-def download(module: str, release: str) -> Path:
-    """Return the folder of a module. Raises CalledProcessError without a Go module proxy."""
-    told = subprocess.run(
+def download_module(module: str, release: str) -> Path:
+    """Download a k8s.io module and return its directory. Raises CalledProcessError if no Go module proxy responds."""
+    result = subprocess.run(
         ["go", "mod", "download", "-json", f"k8s.io/{module}@v{release}"], capture_output=True, check=True, text=True
     )
-    return Path(json.loads(told.stdout)["Dir"])
+    return Path(json.loads(result.stdout)["Dir"])
 
 
-def packages(release: str) -> dict[str, Package]:
-    """Read every package of the modules that has structs with protobuf tags."""
-    found = {}
+def read_packages(release: str) -> dict[str, Package]:
+    """Read the Go packages of a release that have protobuf tags or are named `types`, keyed by their short path."""
+    by_path = {}
     for module in MODULES:
-        root = download(module, release)
-        for folder in sorted({file.parent for file in root.rglob("*.go")}):
-            below = folder.relative_to(root)
-            if set(below.parts) & set(SKIPPED):
+        root = download_module(module, release)
+        for directory in sorted({file.parent for file in root.rglob("*.go")}):
+            relative = directory.relative_to(root)
+            if set(relative.parts) & set(SKIPPED_DIRECTORIES):
                 continue
-            texts = (file.read_text(encoding="utf-8", errors="replace") for file in folder.glob("*.go"))
-            if below.name == "types" or any('protobuf:"' in text for text in texts):
-                package = read_package(folder, f"k8s.io/{module}/{below}")
-                found[short(package.path)] = package
-    return found
+            texts = (file.read_text(encoding="utf-8", errors="replace") for file in directory.glob("*.go"))
+            if relative.name == "types" or any('protobuf:"' in text for text in texts):
+                package = read_package(directory, f"k8s.io/{module}/{relative}")
+                by_path[short(package.path)] = package
+    return by_path
 
 
 def main() -> None:
+    """Write the table, and exit with an error if it decodes one of Kubernetes' own examples incorrectly."""
     structs, kinds = dict[str, dict[int, str]](), dict[str, str]()
     for release in RELEASES:
-        newer, named = Types(packages(release)).table()
-        for name, fields in newer.items():
+        release_structs, release_kinds = Types(read_packages(release)).table()
+        for name, fields in release_structs.items():
             structs[name] = structs.get(name, {}) | fields
-        kinds |= named
-    used = reachable(structs, kinds)
-    table = {"kinds": kinds, "structs": {name: [structs[name][it] for it in sorted(structs[name])] for name in used}}
-    TABLE.write_bytes(format_table(table))
+        kinds |= release_kinds
+    used = reachable_structs(structs, kinds)
+    field_lists = {name: [field for _, field in sorted(structs[name].items())] for name in used}
+    TABLE.write_bytes(format_table({"kinds": kinds, "structs": field_lists}))
     print(f"{TABLE}: {len(kinds)} kinds, {len(used)} structs, {TABLE.stat().st_size} bytes")
-    wrong = list(differing(download("api", RELEASES[-1]) / "testdata" / "HEAD"))
-    sys.exit("\n".join(("read in another way than Kubernetes does:", *wrong)) if wrong else 0)
+    mismatches = list(mismatched_examples(download_module("api", RELEASES[-1]) / "testdata" / "HEAD"))
+    sys.exit(
+        "\n".join(("these examples are decoded differently than by Kubernetes:", *mismatches)) if mismatches else 0
+    )
 
 
 def format_table(table: object) -> bytes:
@@ -66,24 +70,27 @@ def format_table(table: object) -> bytes:
     return f"{json.dumps(table, sort_keys=True, indent=1)}\n".encode()
 
 
-def differing(examples: Path) -> Iterator[str]:
-    """Yield the kinds that are read in another way than Kubernetes' own examples: each is there in both formats."""
+def mismatched_examples(examples: Path) -> Iterator[str]:
+    """Yield the names of the examples whose decoded protobuf differs from their JSON.
+
+    Kubernetes ships an example of each kind in both formats.
+    """
     schema = read_schema()
     for file in sorted(examples.glob("*.pb")):
-        with contextlib.suppress(ObjectError):  # of a kind that is never stored
+        with contextlib.suppress(ObjectError):  # the table omits kinds that are never stored
             if schema.decode(file.read_bytes()).value != json.loads(file.with_suffix(".json").read_text("utf-8")):
                 yield file.stem
 
 
-def reachable(structs: dict[str, dict[int, str]], kinds: dict[str, str]) -> list[str]:
-    """Return the structs that objects consist of."""
-    found, pending = set[str](), list(kinds.values())
+def reachable_structs(structs: dict[str, dict[int, str]], kinds: dict[str, str]) -> list[str]:
+    """Return the names of the structs that the kinds use, directly or through nested fields."""
+    visited, pending = set[str](), list(kinds.values())
     while pending:
         name = pending.pop()
-        if name in structs and name not in found:
-            found.add(name)
+        if name in structs and name not in visited:
+            visited.add(name)
             pending += [field.rpartition(" ")[2].removeprefix("[]") for field in structs[name].values()]
-    return sorted(found)
+    return sorted(visited)
 
 
 if __name__ == "__main__":

@@ -1,7 +1,7 @@
-"""Reads the structs of Kubernetes' Go modules: which field has which number, and which name in JSON.
+"""Read the structs in Kubernetes' Go modules to find each field's protobuf number and JSON name.
 
-The `generated.proto` files have the numbers too, but not which fields JSON merges into the struct above or leaves out.
-gofmt writes every field on a line of its own, so that a few patterns read them all.
+The `generated.proto` files also have the numbers, but do not say which fields are inlined or omitted in JSON. A few
+regular expressions are enough to parse the Go source, because gofmt puts every field on its own line.
 """
 
 from __future__ import annotations
@@ -13,11 +13,11 @@ from pathlib import Path
 
 _IMPORT = re.compile(r'^\t(?:(\w+) )?"([^"]+)"$', re.MULTILINE)
 _STRUCT = re.compile(r"^type (\w+) struct ?\{(?:\}|\n(.*?)^\})", re.MULTILINE | re.DOTALL)
-_NAMED = re.compile(r"^type (\w+) (?:= )?([\w.\[\]*]+)$", re.MULTILINE)
+_NAMED_TYPE = re.compile(r"^type (\w+) (?:= )?([\w.\[\]*]+)$", re.MULTILINE)
 _FIELD = re.compile(r"^\t(?:(\w+) +)?(\S+) +`([^`]*)`", re.MULTILINE)
 _JSON, _PROTOBUF = re.compile(r'json:"([^"]*)"'), re.compile(r'protobuf:"([^"]*)"')
 _GROUP = re.compile(r'^(?:const )?\t?GroupName\s*= "([^"]*)"', re.MULTILINE)
-_PLAIN = {
+_SCALAR_TYPES = {
     "string": "string",
     "bool": "bool",
     "[]byte": "bytes",
@@ -25,12 +25,19 @@ _PLAIN = {
     **dict.fromkeys(("int", "int32", "int64", "uint8", "uint32", "uint64", "byte"), "int"),
 }
 ITEMS = "items"
-"""The pseudo type of a named list that is a message with one repeated field, such as `Verbs`."""
+"""The table's pseudo type for a named list, such as `Verbs`, that is encoded as a message with one repeated field."""
 
 
 @dataclass(slots=True)
 class Package:
-    """One Go package: its structs' fields, and what its other names stand for. ``group`` is its API group."""
+    """The types that one Go package declares.
+
+    Attributes:
+        path: The shortened import path, such as `core/v1`.
+        group: The package's API group, or None if it declares none.
+        structs: The fields of each struct, as tuples of Go type, JSON tag and protobuf tag.
+        named_types: The underlying type of each named type that is not a struct.
+    """
 
     path: str
     group: str | None = None
@@ -39,12 +46,15 @@ class Package:
 
 
 def short(path: str) -> str:
-    """`k8s.io/api/core/v1` -> `core/v1`."""
+    """Shorten an import path, for example `k8s.io/api/core/v1` to `core/v1`."""
     return re.sub(r"^k8s\.io/[\w-]+/(pkg/)?(apis/|api/|util/)?", "", path)
 
 
 def read_package(folder: Path, path: str) -> Package:
-    """Read all files of a package but its tests. Types of other packages get the names of these."""
+    """Read the types of the Go package in ``directory``, whose import path is ``path``.
+
+    Tests and generated files are skipped. Types from other packages are qualified with the short path of their package.
+    """
     package = Package(short(path))
     for file in sorted(folder.glob("*.go")):
         if file.name.endswith(("_test.go", ".pb.go")) or file.name.startswith("zz_"):
@@ -54,70 +64,79 @@ def read_package(folder: Path, path: str) -> Package:
             package.group = group[1]
         imports = {alias or name.rpartition("/")[2]: short(name) for alias, name in _IMPORT.findall(text)}
 
-        def full(kind: str, imports: Mapping[str, str] = imports) -> str:
-            return re.sub(r"(\w+)\.(\w+)", lambda found: f"{imports.get(found[1], found[1])}.{found[2]}", kind)
-
         for name, body in _STRUCT.findall(text):
-            package.structs[name] = [(full(kind), *_tags(field, tags)) for field, kind, tags in _FIELD.findall(body)]
-        package.named |= {name: full(kind) for name, kind in _NAMED.findall(text)}
+            package.structs[name] = [
+                (_qualify(go_type, imports), *_extract_tags(field_name, tags))
+                for field_name, go_type, tags in _FIELD.findall(body)
+            ]
+        package.named |= {name: _qualify(go_type, imports) for name, go_type in _NAMED_TYPE.findall(text)}
     return package
 
 
-def _tags(name: str, text: str) -> tuple[str, str]:
-    """The tags for JSON and for protobuf. Without the first one, the field has its Go name."""
+def _qualify(go_type: str, imports: Mapping[str, str]) -> str:
+    """Replace each import alias in a Go type with the short path of the imported package."""
+    return re.sub(r"(\w+)\.(\w+)", lambda match: f"{imports.get(match[1], match[1])}.{match[2]}", go_type)
+
+
+def _extract_tags(name: str, text: str) -> tuple[str, str]:
+    """Return a field's JSON tag and protobuf tag. A field without a JSON tag uses its Go name."""
     json, protobuf = _JSON.search(text), _PROTOBUF.search(text)
     return json[1] if json else name, protobuf[1] if protobuf else ""
 
 
 class Types:
-    """The structs of all packages as the table has them: `NUMBER NAME FLAGS TYPE` for each field."""
+    """A converter from Go packages to the schema table, which describes each field as `NUMBER NAME FLAGS TYPE`."""
 
     def __init__(self, packages: Mapping[str, Package]) -> None:
         self._packages = packages
 
     def table(self) -> tuple[dict[str, dict[int, str]], dict[str, str]]:
-        """Return the fields of every struct by number, and the struct of every `APIVERSION KIND`."""
+        """Return each struct's fields by protobuf number, and the struct name of each `APIVERSION KIND`."""
         structs, kinds = dict[str, dict[int, str]](), dict[str, str]()
         for package in self._packages.values():
             version = package.path.rpartition("/")[2]
             for name, fields in package.structs.items():
-                full = f"{package.path}.{name}"
-                structs[full] = dict(self._fields(package, fields))
-                has_type = any(kind.endswith("meta/v1.TypeMeta") for kind, _, _ in fields)
-                if has_type and package.group is not None and structs[full].get(1, "").endswith("meta/v1.ObjectMeta"):
-                    kinds[f"{package.group}/{version} {name}".removeprefix("/")] = full
+                struct = f"{package.path}.{name}"
+                structs[struct] = dict(self._fields(package, fields))
+                has_type_meta = any(go_type.endswith("meta/v1.TypeMeta") for go_type, _, _ in fields)
+                if (
+                    has_type_meta
+                    and package.group is not None
+                    and structs[struct].get(1, "").endswith("meta/v1.ObjectMeta")
+                ):
+                    kinds[f"{package.group}/{version} {name}".removeprefix("/")] = struct
         return structs, kinds
 
     def _fields(self, package: Package, fields: list[tuple[str, str, str]]) -> Iterator[tuple[int, str]]:
-        for kind, json, tag in fields:
-            if tag in ("", "-"):
+        for go_type, json_tag, protobuf_tag in fields:
+            if protobuf_tag in ("", "-"):
                 continue
-            _, number, label, *_ = tag.split(",")
-            name, *options = json.split(",")
+            _, number, label, *_ = protobuf_tag.split(",")
+            name, *options = json_tag.split(",")
             flags = "".join(
                 flag
                 for flag, is_set in (
                     ("o", "omitempty" in options),
                     ("z", "omitzero" in options),
-                    ("p", kind.startswith("*")),
+                    ("p", go_type.startswith("*")),
                     ("i", "inline" in options),
                 )
                 if is_set
             )
-            yield int(number), f"{number} {name or '-'} {flags or '-'} {self._type(package, kind, label == 'rep')}"
+            yield int(number), f"{number} {name or '-'} {flags or '-'} {self._type(package, go_type, label == 'rep')}"
 
-    def _type(self, package: Package, kind: str, is_repeated: bool) -> str:
-        """`[]TYPE`, `map TYPE`, a plain type, or the full name of a struct."""
-        kind = kind.removeprefix("*")
-        if kind in _PLAIN:
-            return _PLAIN[kind]
-        if kind.startswith("[]"):
-            return f"[]{self._type(package, kind[2:], is_repeated=False)}"
-        if kind.startswith("map["):
-            return f"map {self._type(package, kind.partition(']')[2], is_repeated=False)}"
-        where, _, name = kind.rpartition(".")
-        home = self._packages.get(where) if where else package
-        if home and name in home.named:
-            below = self._type(home, home.named[name], is_repeated)
-            return f"{ITEMS} {below[2:]}" if below.startswith("[]") and not is_repeated else below
-        return f"{home.path if home else where}.{name}"
+    def _type(self, package: Package, go_type: str, is_repeated: bool) -> str:
+        """Return the table's notation for a Go type: `[]TYPE`, `map TYPE`, `items TYPE`, a scalar or a struct name."""
+        go_type = go_type.removeprefix("*")
+        if go_type in _SCALAR_TYPES:
+            return _SCALAR_TYPES[go_type]
+        if go_type.startswith("[]"):
+            return f"[]{self._type(package, go_type[2:], is_repeated=False)}"
+        if go_type.startswith("map["):
+            return f"map {self._type(package, go_type.partition(']')[2], is_repeated=False)}"
+        package_path, _, name = go_type.rpartition(".")
+        owner = self._packages.get(package_path) if package_path else package
+        if owner and name in owner.named:
+            underlying = self._type(owner, owner.named[name], is_repeated)
+            return f"{ITEMS} {underlying[2:]}" if underlying.startswith("[]") and not is_repeated else underlying
+        return f"{owner.path if owner else package_path}.{name}"

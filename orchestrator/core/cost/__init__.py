@@ -1,0 +1,1 @@
+"""The cost of a restore: which changes since the snapshot the restore would undo."""

@@ -1,8 +1,9 @@
-"""Comparison of the live keys with the snapshot's. Pure.
+"""Compare the keys of the live cluster with the keys in a snapshot.
 
-A key with the same mod_revision on both sides is unchanged, because within one history a revision is used once. The
-live keys themselves show whether it is one history: each key that was written at or before the snapshot's revision
-must be in the snapshot, written at the same revision. If one is not, only the names of the keys can be compared.
+A key that has the same mod_revision on both sides is unchanged, because etcd uses each revision only once. This holds
+only if the cluster and the snapshot share one history, which the live keys themselves reveal: every key that was last
+written at or before the snapshot's revision must be in the snapshot with the same mod_revision. If any key is not,
+only the names of the keys can be compared.
 """
 
 from __future__ import annotations
@@ -46,9 +47,10 @@ class _Tally:
 
 
 class Comparison:
-    """Consumes live keys one by one, then reports what differs.
+    """A comparison that receives the live keys one at a time and then reports how they differ from the snapshot.
 
-    Memory is limited unless ``every_name`` is set: after some thousand rows, further namespaces share one.
+    Memory use is bounded: each row of the result lists only a few names, and after a few thousand rows all further
+    namespaces of a resource share one row. With ``all_names``, every name is kept and memory use is not bounded.
     """
 
     def __init__(self, index: KeyIndex, prefix: str, snapshot_revision: int, *, every_name: bool = False) -> None:
@@ -57,122 +59,140 @@ class Comparison:
         self._snapshot_revision = snapshot_revision
         self._every_name = every_name
         self._tallies: dict[tuple[str, str, Change], _Tally] = {}
-        self._names = Names()
-        self._one_history = True
-        self._folders: dict[tuple[bytes, Change], tuple[_Tally, str]] = {}  # with `every_name`: saves parsing each key
+        self._name_budget = Names()
+        self._same_history = True
+        # Only used with `all_names`: the tally and name prefix of each key directory, to avoid parsing every key.
+        self._tally_by_directory: dict[tuple[bytes, Change], tuple[_Tally, str]] = {}
 
     def add(self, user_key: bytes, mod_revision: int) -> None:
-        """Add a live key and the revision that last wrote it. Raises ``AnswerError`` if names take too much memory."""
-        was = self._index.take(user_key)
-        if was == mod_revision:
+        """Compare one live key, given the revision at which it was last written.
+
+        Raises ResponseError if the names take too much memory.
+        """
+        stored_revision = self._index.take(user_key)
+        if stored_revision == mod_revision:
             return
         if mod_revision <= self._snapshot_revision:
-            self._one_history = False
-        self._count(user_key, Change.CREATED if was == ABSENT else Change.CHANGED)
+            self._same_history = False
+        self._count(user_key, Change.CREATED if stored_revision == ABSENT else Change.CHANGED)
 
     def result(self, live_revision: int) -> tuple[bool, tuple[ResourceCost, ...]]:
-        """Return whether it is one history, and what differs per resource and namespace. Call it once, at the end."""
+        """Return whether both sides share one history, and the changes per resource and namespace.
+
+        Call this method only once, after all live keys have been added.
+        """
         for key in self._index.left():
             self._count(key, Change.DELETED)
         if live_revision < self._snapshot_revision:
-            self._one_history = False
-        if not self._one_history:
-            self._tallies = {place: tally for place, tally in self._tallies.items() if place[2] is not Change.CHANGED}
-        places = sorted({(resource, namespace) for resource, namespace, _ in self._tallies})
-        return self._one_history, tuple(self._row(resource, namespace) for resource, namespace in places)
+            self._same_history = False
+        if not self._same_history:
+            self._tallies = {group: tally for group, tally in self._tallies.items() if group[2] is not Change.CHANGED}
+        groups = sorted({(resource, namespace) for resource, namespace, _ in self._tallies})
+        return self._same_history, tuple(self._row(resource, namespace) for resource, namespace in groups)
 
     def _count(self, user_key: bytes, change: Change) -> None:
-        folder, _, name = user_key.rpartition(b"/")
-        if known := self._folders.get((folder, change)):
-            tally, lead = known
+        directory, _, name = user_key.rpartition(b"/")
+        if cached := self._tally_by_directory.get((directory, change)):
+            tally, name_prefix = cached
             tally.total += 1
-            tally.names.append(lead + name.decode("utf-8", "replace"))
+            tally.names.append(name_prefix + name.decode("utf-8", "replace"))
             return
         key = read_key(self._prefix, user_key)
-        place = key.resource, key.namespace, change
-        if key.namespace and place not in self._tallies and self._names.used_bytes > NAMES_BYTES_MAX // 2:
-            place = key.resource, OTHER_NAMESPACES, change
-        tally = self._tallies.setdefault(place, _Tally())
+        group = key.resource, key.namespace, change
+        if key.namespace and group not in self._tallies and self._name_budget.used_bytes > NAMES_BYTES_MAX // 2:
+            group = key.resource, OTHER_NAMESPACES, change
+        tally = self._tallies.setdefault(group, _Tally())
         tally.total += 1
         if self._every_name:
             tally.names.append(key.full_name)
-            if folder:
-                self._folders[folder, change] = tally, key.full_name.removesuffix(name.decode("utf-8", "replace"))
+            if directory:
+                name_prefix = key.full_name.removesuffix(name.decode("utf-8", "replace"))
+                self._tally_by_directory[directory, change] = tally, name_prefix
         elif len(tally.names) < (TELLING_NAMES if key.resource in TELLING else FIRST_NAMES):
-            if change is Change.CREATED:  # all other names are the snapshot's
-                self._names.keep(
+            if change is Change.CREATED:  # other names come from the snapshot, so a host cannot inflate them
+                self._name_budget.keep(
                     key.resource + key.namespace + key.full_name, _NAME_BYTES if tally.names else _ROW_BYTES
                 )
             tally.names.append(key.full_name)
 
     def _row(self, resource: str, namespace: str) -> ResourceCost:
-        found = {
+        changes = {
             change.value: tally.result()
             for change in Change
             if (tally := self._tallies.get((resource, namespace, change)))
         }
-        return ResourceCost.model_validate({"resource": resource, "namespace": namespace, **found})
+        return ResourceCost.model_validate({"resource": resource, "namespace": namespace, **changes})
 
 
 def per_resource(rows: Iterable[ResourceCost]) -> tuple[ResourceCost, ...]:
-    """Merge the rows of all namespaces of each resource, keeping the first names."""
+    """Merge the rows of all namespaces into one row per resource, keeping only the first few names."""
     by_resource: dict[str, list[ResourceCost]] = {}
     for row in rows:
         by_resource.setdefault(row.resource, []).append(row)
     return tuple(
         ResourceCost(
             resource=resource,
-            created=_merge_changes(resource, (row.created for row in of_one)),
-            changed=_merge_changes(resource, (row.changed for row in of_one)),
-            deleted=_merge_changes(resource, (row.deleted for row in of_one)),
+            created=_merge_changes(resource, (row.created for row in resource_rows)),
+            changed=_merge_changes(resource, (row.changed for row in resource_rows)),
+            deleted=_merge_changes(resource, (row.deleted for row in resource_rows)),
         )
-        for resource, of_one in by_resource.items()
+        for resource, resource_rows in by_resource.items()
     )
 
 
 def count_objects(contents: Contents, rows: Iterable[ResourceCost] | None) -> tuple[ResourceCount, ...]:
-    """Count the objects of each resource in the snapshot and in the live cluster; ``rows`` None: live is unknown."""
-    then: Counter[str] = Counter()
-    for found in contents.objects:
-        then[found.resource] += found.objects
+    """Count the objects of each resource in the snapshot and in the live cluster.
+
+    ``rows`` are the changes since the snapshot. If they are None, the live counts are unknown.
+    """
+    stored: Counter[str] = Counter()
+    for entry in contents.objects:
+        stored[entry.resource] += entry.objects
     if rows is None:
-        return tuple(ResourceCount(resource=name, snapshot=number, live=None) for name, number in sorted(then.items()))
-    live = then.copy()
+        return tuple(ResourceCount(resource=name, snapshot=count, live=None) for name, count in sorted(stored.items()))
+    live = stored.copy()
     for row in rows:
         live[row.resource] += row.created.total - row.deleted.total
-    return tuple(ResourceCount(resource=name, snapshot=then[name], live=live[name]) for name in sorted(live))
+    return tuple(ResourceCount(resource=name, snapshot=stored[name], live=live[name]) for name in sorted(live))
 
 
 def _merge_changes(resource: str, changes: Iterable[Changes]) -> Changes:
-    each = tuple(changes)
-    most = TELLING_NAMES if resource in TELLING else FIRST_NAMES
-    names = [name for one in each for name in one.names]
-    return Changes(total=sum(one.total for one in each), names=tuple(names[:most]))
+    parts = tuple(changes)
+    max_names = TELLING_NAMES if resource in TELLING else FIRST_NAMES
+    names = [name for part in parts for name in part.names]
+    return Changes(total=sum(part.total for part in parts), names=tuple(names[:max_names]))
 
 
 def lost_s(contents: Contents, end_s: float) -> int | None:
-    """Return the seconds from the snapshot's newest lease renewal to the live cluster's end; None without a renewal."""
+    """Return how many seconds of the cluster's history a restore discards.
+
+    The period runs from the newest lease renewal in the snapshot to ``end_s``, the Unix time until which the cluster
+    was running. Return None if the snapshot contains no lease renewal.
+    """
     if contents.newest_renewal_utc is None:
         return None
     return max(0, round(end_s - datetime.fromisoformat(contents.newest_renewal_utc).timestamp()))
 
 
 def returning_volumes(rows: Iterable[ResourceCost], contents: Contents) -> tuple[str, ...]:
-    """List the volumes that were deleted since the snapshot, each with its driver's handle: its disk may be gone."""
+    """List the PersistentVolumes that were deleted after the snapshot, which a restore would bring back.
+
+    Their disks may be gone, so each name is followed by the driver and the volume handle, if they are known.
+    """
     handles = {volume.name: f"{volume.name} ({volume.driver} {volume.handle})" for volume in contents.volumes}
     deleted = next((row.deleted.names for row in rows if row.resource == VOLUMES), ())
     return tuple(handles.get(name, name) for name in deleted[:TELLING_NAMES])
 
 
 def unseen(views: Mapping[str, HostFacts]) -> str:
-    """Say why nothing was compared when no member answers, and what the data directories show."""
-    reason = "no member answers, so changes since the snapshot are unknown"
-    written_s, last = last_write(views)
+    """Explain that nothing was compared because no etcd member responds, and say when etcd last wrote, if known."""
+    reason = "no member responds, so changes since the snapshot are unknown"
+    written_s, host = last_write(views)
     if not written_s:
         return reason
-    return f"{reason}; etcd last wrote to its database at {format_utc(written_s)} (clock of {last})"
+    return f"{reason}; etcd last wrote to its database at {format_utc(written_s)} (clock of {host})"
 
 
 def last_write(views: Mapping[str, HostFacts]) -> tuple[int, str]:
-    """Return when a member last wrote to its database (seconds since 1970; 0: unknown), and on which master."""
-    return max(((view.volume.data_written_s, name) for name, view in views.items()), default=(0, ""))
+    """Return the Unix time of the latest write to any member's database (0 if unknown), and the master's name."""
+    return max(((facts.volume.data_written_s, name) for name, facts in views.items()), default=(0, ""))

@@ -1,4 +1,4 @@
-"""The live keys of a cluster, read page by page from one member: the question and the parser of the answer. Pure."""
+"""Build the query that lists the live keys of one etcd member page by page, and parse its response."""
 
 from __future__ import annotations
 
@@ -13,21 +13,24 @@ from orchestrator.core.model.call import Script
 from orchestrator.etcd.members import AnswerError
 
 PAGE_KEYS = 10_000
-"""Keys per page. A page takes 2 MB on its host, about 300 kB on the wire, and a tenth of a second of the member."""
+"""The number of keys per page. A page takes 2 MB on the host, about 300 kB on the wire, and 0.1 s of etcd's time."""
 
 KEYS_MAX = 10_000_000
-"""etcd advises 8 GiB at most, and an object takes about a kilobyte or more."""
+"""A bound that no real cluster reaches: etcd recommends at most 8 GiB, and an object takes about 1 kB or more."""
 
 FIRST_KEY = b"\0"
-"""The start of all keys, for etcd."""
+"""The smallest possible etcd key. A range that starts here includes all keys."""
 
 
 @dataclass(frozen=True, slots=True)
 class Page:
-    """One page of keys.
+    """One page of live keys.
 
-    ``revision`` is the revision at which the keys were read, or the newest one; ``further`` is the first key of the
-    next page, None after the last page; ``of_keys`` counts the keys from this page's first one on.
+    Attributes:
+        keys: Each key with the revision at which it was last written.
+        revision: The revision at which the keys were read, or the member's newest revision.
+        next_key: The key at which the next page starts, or None if this is the last page.
+        remaining_count: The number of keys in this page and all following pages.
     """
 
     keys: tuple[tuple[bytes, int], ...]
@@ -37,15 +40,17 @@ class Page:
 
 
 def member_to_ask(views: Mapping[str, HostFacts]) -> HostFacts | None:
-    """Return the master whose member has the highest revision among those that answer clients."""
-    answering = [
-        view for view in views.values() if view.member.config and view.member.live and view.member.live.answers_clients
+    """Return the master whose etcd member has the highest revision among those that serve clients, or None."""
+    serving = [
+        facts
+        for facts in views.values()
+        if facts.member.config and facts.member.live and facts.member.live.answers_clients
     ]
-    return max(answering, key=lambda view: view.member.revision, default=None)
+    return max(serving, key=lambda facts: facts.member.revision, default=None)
 
 
 def page_look(view: HostFacts, first: bytes, revision: int, most: int = PAGE_KEYS) -> Script:
-    """Return the look for a page of ``most`` keys from ``first`` on, at a revision or (0) the newest."""
+    """Return the query for up to ``limit`` keys, starting at ``first_key``. A ``revision`` of 0 means the newest."""
     assert view.member.config is not None
     values = client_values(view.member.config) | {
         "first": b64encode(first).decode(),
@@ -56,17 +61,23 @@ def page_look(view: HostFacts, first: bytes, revision: int, most: int = PAGE_KEY
 
 
 def read_page(stdout: bytes) -> Page:
-    """Parse a page. Raises ``AnswerError`` with the member's own words if it refused."""
-    found = read_range(stdout)
-    keys = tuple((pair.key, pair.mod_revision) for pair in found.kvs)
-    further = keys[-1][0] + b"\0" if keys and found.count > len(keys) else None
-    return Page(keys, found.revision, further, found.count)
+    """Parse the output of ``key_page_query``.
+
+    Raises ResponseError if the output is invalid, or with the member's error message if it refused the request.
+    """
+    response = read_range(stdout)
+    keys = tuple((pair.key, pair.mod_revision) for pair in response.kvs)
+    next_key = keys[-1][0] + b"\0" if keys and response.count > len(keys) else None
+    return Page(keys, response.revision, next_key, response.count)
 
 
 def refuse_endless(page: Page, before: int) -> None:
-    """Raise ``AnswerError`` if pages like this one would never end. ``before`` counts the keys of earlier pages."""
+    """Raise ResponseError if a page has an implausible size, so that a faulty member cannot cause endless paging.
+
+    ``keys_read`` is the number of keys in the previous pages.
+    """
     if before + page.of_keys > KEYS_MAX:
-        raise AnswerError(f"it counts more than {KEYS_MAX:,} keys")
+        raise AnswerError(f"it reports more than {KEYS_MAX:,} keys")
     if len(page.keys) > PAGE_KEYS:
         raise AnswerError(f"a page has more than {PAGE_KEYS:,} keys")
     if page.further and len(page.keys) != PAGE_KEYS:

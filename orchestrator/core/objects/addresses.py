@@ -1,4 +1,4 @@
-"""Give a recovered Service its cluster IPs and node ports back, unless they are taken."""
+"""Give a recovered Service its old cluster IPs and node ports, unless another Service uses them."""
 
 from __future__ import annotations
 
@@ -13,65 +13,82 @@ from orchestrator.core.objects.recovery import Item, RecoveryAction
 Json = Any
 
 SERVICES = "services"
-_IPS, _HEALTH_PORT = "spec.clusterIPs", "spec.healthCheckNodePort"
-_FIELD = re.compile(r"spec\.(?:(clusterIPs?)(?:\[\d+\])?|ports\[\d+\]\.nodePort|healthCheckNodePort)")
+_IPS_FIELD, _HEALTH_PORT_FIELD = "spec.clusterIPs", "spec.healthCheckNodePort"
+_ADDRESS_FIELD = re.compile(r"spec\.(?:(clusterIPs?)(?:\[\d+\])?|ports\[\d+\]\.nodePort|healthCheckNodePort)")
 
 
-def _assigned(spec: Mapping[str, Json]) -> Iterator[tuple[str, str]]:
-    """Yield the field and the description of each address and port that only one Service can have."""
+def _allocations(spec: Mapping[str, Json]) -> Iterator[tuple[str, str]]:
+    """Yield the field path and a description of each IP address and node port that is allocated to a Service."""
     for address in spec.get("clusterIPs") or [spec.get("clusterIP")]:
         if address and address != "None":
-            yield _IPS, f"address {address}"
-    for number, port in enumerate(spec.get("ports") or ()):
+            yield _IPS_FIELD, f"address {address}"
+    for index, port in enumerate(spec.get("ports") or ()):
         if port.get("nodePort"):
-            yield f"spec.ports[{number}].nodePort", f"node port {port['nodePort']}"
+            yield f"spec.ports[{index}].nodePort", f"node port {port['nodePort']}"
     if spec.get("healthCheckNodePort"):
-        yield _HEALTH_PORT, f"node port {spec['healthCheckNodePort']}"
+        yield _HEALTH_PORT_FIELD, f"node port {spec['healthCheckNodePort']}"
 
 
 def holders(services: Iterable[Mapping[str, Json]]) -> dict[str, str]:
-    """Return which live Service has each address and port."""
+    """Map each allocated IP address and node port to the `NAMESPACE/NAME` of the Service that uses it.
+
+    The keys are descriptions such as `address 10.96.0.10` and `node port 30080`.
+    """
     return {
-        what: f"{it['metadata'].get('namespace')}/{it['metadata'].get('name')}"
-        for it in services
-        for _, what in _assigned(it.get("spec") or {})
+        address: f"{service['metadata'].get('namespace')}/{service['metadata'].get('name')}"
+        for service in services
+        for _, address in _allocations(service.get("spec") or {})
     }
 
 
 def with_addresses(item: Item, stored: Mapping[str, Json], live: ApiResponse, taken: Mapping[str, str]) -> Item:
-    """Return a new Service with its old addresses, apart from those that are ``taken``; remark on a live one's."""
+    """Return the item of a Service with the IP addresses and node ports that it has in the snapshot.
+
+    A Service that will be created omits those that are ``taken``, which is the result of ``services_by_address``.
+    A Service that already exists is not changed, but gets a remark if its cluster IPs differ from the snapshot's.
+    """
     spec = stored.get("spec") or {}
     if item.fate is not RecoveryAction.CREATE:
-        present = {what for _, what in _assigned(live.body.get("spec") or {})}
-        lost = [what for field, what in _assigned(spec) if field == _IPS and what not in present]
-        return item.noting(f"it exists without its old {', '.join(lost)}") if lost and live.is_good else item
-    addresses = {name: spec[name] for name in ("clusterIP", "clusterIPs") if spec.get(name)}
-    item = replace(item, value={**item.value, "spec": {**item.value.get("spec", {}), **addresses}})
-    for field, what in _assigned(spec):
-        if what in taken:
-            item = _without(item, field, f"{what} is taken by {taken[what]}")
+        live_addresses = {address for _, address in _allocations(live.body.get("spec") or {})}
+        lost_ips = [
+            address for field, address in _allocations(spec) if field == _IPS_FIELD and address not in live_addresses
+        ]
+        if lost_ips and live.is_good:
+            return item.noting(f"it exists without its old {', '.join(lost_ips)}")
+        return item
+    ip_fields = {name: spec[name] for name in ("clusterIP", "clusterIPs") if spec.get(name)}
+    item = replace(item, value={**item.value, "spec": {**item.value.get("spec", {}), **ip_fields}})
+    for field, address in _allocations(spec):
+        if address in taken:
+            item = _drop_address(item, field, f"{address} is taken by {taken[address]}")
     return item
 
 
 def without_refused_address(item: Item, answer: ApiResponse) -> Item | None:
-    """Return the Service without the address or port that the API server refuses; None if it refuses something else."""
+    """Return the item of a Service without the IP address or node port that the API server rejected.
+
+    Return None if the response is not such a rejection.
+    """
     if item.key.resource != SERVICES or item.fate is not RecoveryAction.CREATE or answer.status != 422:
         return None
-    assigned = dict(_assigned(item.value["spec"]))
+    allocations = dict(_allocations(item.value["spec"]))
     for cause in (answer.body.get("details") or {}).get("causes") or ():
-        found = _FIELD.fullmatch(str(cause.get("field")))
-        if found and (field := _IPS if found[1] else found[0]) in assigned:
-            return _without(item, field, f"{assigned[field]} is taken or out of range")
+        match = _ADDRESS_FIELD.fullmatch(str(cause.get("field")))
+        if match and (field := _IPS_FIELD if match[1] else match[0]) in allocations:
+            return _drop_address(item, field, f"{allocations[field]} is taken or out of range")
     return None
 
 
-def _without(item: Item, field: str, why: str) -> Item:
-    """Drop one address or port. The Service is written late, so that its new one is not another's old one."""
-    names = {_IPS: ("clusterIP", "clusterIPs"), _HEALTH_PORT: ("healthCheckNodePort",)}.get(field, ())
-    spec = {name: it for name, it in item.value["spec"].items() if name not in names}
-    if not names:
+def _drop_address(item: Item, field: str, reason: str) -> Item:
+    """Remove one IP address or node port from a Service, so that the API server allocates a new one.
+
+    The Service is written after the other Services. Otherwise it could be given an address that one of them needs.
+    """
+    spec_keys = {_IPS_FIELD: ("clusterIP", "clusterIPs"), _HEALTH_PORT_FIELD: ("healthCheckNodePort",)}.get(field, ())
+    spec = {name: value for name, value in item.value["spec"].items() if name not in spec_keys}
+    if not spec_keys:
         spec["ports"] = [
-            {name: it for name, it in port.items() if f"spec.ports[{number}].{name}" != field}
-            for number, port in enumerate(spec["ports"])
+            {name: value for name, value in port.items() if f"spec.ports[{index}].{name}" != field}
+            for index, port in enumerate(spec["ports"])
         ]
-    return replace(item, value={**item.value, "spec": spec}, turn=1).noting(f"{why}: it gets a new one")
+    return replace(item, value={**item.value, "spec": spec}, turn=1).noting(f"{reason}: it gets a new one")

@@ -1,4 +1,4 @@
-"""An object as its author wrote it, without what its cluster has added."""
+"""Reduce a stored object to what its author wrote, by removing the fields that the cluster added."""
 
 from __future__ import annotations
 
@@ -12,9 +12,9 @@ from orchestrator.core.objects.served_versions import definition_v1
 Json = Any
 
 MASKED = "set --show-secrets to see it"
-_OWN_METADATA = ("name", "namespace", "labels", "annotations")
-"""What of an object's metadata its author wrote; the rest is the cluster's."""
-_ALWAYS_NEW = (
+_AUTHOR_METADATA = ("name", "namespace", "labels", "annotations")
+"""The metadata fields that an object's author writes. The cluster writes all others."""
+_SERVER_METADATA = (
     "creationTimestamp",
     "generation",
     "managedFields",
@@ -23,11 +23,11 @@ _ALWAYS_NEW = (
     "selfLink",
     "uid",
 )
-"""Metadata that the API server sets. Owner references hold UIDs, and `owners` reports those that are lost."""
-_PASSING_FINALIZERS = ("batch.kubernetes.io/job-tracking", "foregroundDeletion", "orphan")
-"""Finalizers that belong to one Job's run or to one deletion."""
+"""Metadata that is set anew on every created object. Owner references are handled by the `owners` module."""
+_TRANSIENT_FINALIZERS = ("batch.kubernetes.io/job-tracking", "foregroundDeletion", "orphan")
+"""Finalizers that only apply to a single run of a Job or to a single deletion."""
 LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
-_WRITTEN = (
+_SYSTEM_ANNOTATIONS = (
     "control-plane.alpha.kubernetes.io/leader",
     "deployment.kubernetes.io/revision",
     "deprecated.daemonset.template.generation",
@@ -43,117 +43,128 @@ _WRITTEN = (
 """Annotations that the control plane or kubectl writes. Source: Kubernetes documentation, "Well-Known Labels,
 Annotations and Taints"."""
 OF_ACCOUNT = "kubernetes.io/service-account-token"
-"""The type of a Secret with a service account's token."""
+"""The type of a Secret that holds a service account's token."""
 ACCOUNT = "kubernetes.io/service-account.name"
-_LOGIN_FOLDER = "/var/run/secrets/kubernetes.io/serviceaccount"
-"""Where each pod has its service account's token."""
-_GENERATED = re.compile(r"-token-[bcdfghjklmnpqrstvwxz2456789]{5}")
-"""The end of a generated name: k8s.io/apimachinery pkg/util/rand."""
+_ACCOUNT_MOUNT_PATH = "/var/run/secrets/kubernetes.io/serviceaccount"
+"""The directory in which a pod's service account token is mounted."""
+_TOKEN_SUFFIX = re.compile(r"-token-[bcdfghjklmnpqrstvwxz2456789]{5}")
+"""The suffix of a generated token Secret's name. Source: k8s.io/apimachinery pkg/util/rand."""
 
 
 def built_in_kind(value: Mapping[str, Json]) -> str:
-    """Return the kind, or empty if its group has a dot. Every custom group has one, and may have its own `Job`."""
+    """Return the kind of a built-in object, or an empty string if its API group contains a dot.
+
+    Every custom API group contains a dot. The check is needed because a custom group may define its own `Job`.
+    """
     return "" if "." in str(value.get("apiVersion", "")) else str(value.get("kind", ""))
 
 
 def is_generated_token(name: str, account: str) -> bool:
-    """Whether the Secret is the token that Kubernetes before 1.24 generated for a service account."""
-    return _GENERATED.fullmatch(name.removeprefix(account)) is not None
+    """Return whether ``name`` is that of a token Secret that Kubernetes before 1.24 generated for ``account``."""
+    return _TOKEN_SUFFIX.fullmatch(name.removeprefix(account)) is not None
 
 
 def for_apply(value: Mapping[str, Json]) -> dict[str, Json]:
-    """Return the object as its author wrote it, for `kubectl apply`: without what its cluster has added.
+    """Return the object without the fields that the cluster added, ready for `kubectl apply`.
 
-    A claim keeps the name of its volume: without it, the claim would get an empty new volume, and nobody would notice.
+    A PersistentVolumeClaim keeps the name of its volume. Otherwise it would silently get a new, empty volume.
     """
     value = definition_v1(value)
-    given = value.get("metadata") or {}
-    metadata = {key: given[key] for key in _OWN_METADATA if given.get(key)}
-    if annotations := _without(metadata.get("annotations") or {}, *_WRITTEN):
+    stored_metadata = value.get("metadata") or {}
+    metadata = {key: stored_metadata[key] for key in _AUTHOR_METADATA if stored_metadata.get(key)}
+    if annotations := _without(metadata.get("annotations") or {}, *_SYSTEM_ANNOTATIONS):
         metadata["annotations"] = annotations
     else:
         metadata.pop("annotations", None)
-    found = {key: part for key, part in value.items() if key != "status"} | {"metadata": metadata}
+    manifest = {key: content for key, content in value.items() if key != "status"} | {"metadata": metadata}
     if not built_in_kind(value):
-        return found
-    spec = dict(found.get("spec") or {})
+        return manifest
+    spec = dict(manifest.get("spec") or {})
     match value["kind"]:
         case "Service" if spec.get("clusterIP") != "None":
             spec = _without(spec, "clusterIP", "clusterIPs")
         case "Pod":
-            spec = _own_pod(spec)
+            spec = _clean_pod_spec(spec)
         case "Namespace":
             spec = {}
         case "Job" if not spec.get("manualSelector"):
-            spec = _without(spec, "selector") | {"template": _own_template(spec["template"])}
+            spec = _without(spec, "selector") | {"template": _clean_job_template(spec["template"])}
         case "PersistentVolume" if spec.get("claimRef"):
             spec["claimRef"] = _without(spec["claimRef"], "uid", "resourceVersion")
         case "ServiceAccount":
-            own = [it for it in found.get("secrets") or () if not is_generated_token(it.get("name", ""), given["name"])]
-            found = _without(found, "secrets") | ({"secrets": own} if own else {})
+            account, secrets = stored_metadata["name"], manifest.get("secrets") or ()
+            secrets = [secret for secret in secrets if not is_generated_token(secret.get("name", ""), account)]
+            manifest = _without(manifest, "secrets") | ({"secrets": secrets} if secrets else {})
         case "Secret" if value.get("type") == OF_ACCOUNT:
-            found = _without(found, "data")  # the cluster writes a new token
-    return found | {"spec": spec} if spec else _without(found, "spec")
+            manifest = _without(manifest, "data")  # the cluster writes a new token
+    return manifest | {"spec": spec} if spec else _without(manifest, "spec")
 
 
 def for_create(value: Mapping[str, Json], *, with_status: bool = False) -> dict[str, Json]:
-    """Return the object for `recover`: ``for_apply``, and what makes it behave as it did.
+    """Return the object as `recover` creates it: the result of ``manifest_for_apply`` plus some more metadata.
 
-    The next `kubectl apply` compares with the annotation that the last one wrote. Finalizers let an operator clean up.
+    The last-applied annotation is kept because the next `kubectl apply` compares with it. Finalizers are kept so that
+    a Kubernetes operator can still clean up when the object is deleted. ``with_status`` also keeps the status.
     """
-    wanted, given = for_apply(value), value["metadata"]
-    metadata = dict(wanted["metadata"])
-    if noted := (given.get("annotations") or {}).get(LAST_APPLIED):
-        metadata["annotations"] = {**metadata.get("annotations", {}), LAST_APPLIED: noted}
-    if finalizers := [it for it in given.get("finalizers") or () if it not in _PASSING_FINALIZERS]:
+    manifest, stored_metadata = for_apply(value), value["metadata"]
+    metadata = dict(manifest["metadata"])
+    if last_applied := (stored_metadata.get("annotations") or {}).get(LAST_APPLIED):
+        metadata["annotations"] = {**metadata.get("annotations", {}), LAST_APPLIED: last_applied}
+    if finalizers := [name for name in stored_metadata.get("finalizers") or () if name not in _TRANSIENT_FINALIZERS]:
         metadata["finalizers"] = finalizers
-    if given.get("generateName"):
-        metadata["generateName"] = given["generateName"]
+    if stored_metadata.get("generateName"):
+        metadata["generateName"] = stored_metadata["generateName"]
     status = {"status": value["status"]} if with_status and value.get("status") else {}
-    return {**wanted, **status, "metadata": metadata}
+    return {**manifest, **status, "metadata": metadata}
 
 
 def changed_fields(stored: Mapping[str, Json], written: Mapping[str, Json]) -> tuple[str, ...]:
-    """List the fields that are not written as they are stored, apart from those that every new object gets anew."""
+    """Return the paths of the fields in which the object to be written differs from the one in the snapshot.
+
+    The status, the API version and the metadata that is set anew on every created object are ignored.
+    """
     old, new = (
-        {**_without(it, "status", "apiVersion"), "metadata": _without(it["metadata"], *_ALWAYS_NEW)}
-        for it in (stored, written)
+        {**_without(value, "status", "apiVersion"), "metadata": _without(value["metadata"], *_SERVER_METADATA)}
+        for value in (stored, written)
     )
     if old == new:
         return ()
     if stored.get("kind") == "Namespace":
         old.pop("spec", None)  # its only field is the finalizer that every namespace gets
-    for it in (old, new):
-        it["metadata"].setdefault("annotations", {})
-    return tuple(it.path for it in differences(old, new))
+    for value in (old, new):
+        value["metadata"].setdefault("annotations", {})
+    return tuple(change.path for change in differences(old, new))
 
 
-def _own_template(template: Mapping[str, Json]) -> dict[str, Json]:
-    """A Job's template without the labels that name the old Job."""
+def _clean_job_template(template: Mapping[str, Json]) -> dict[str, Json]:
+    """Return a Job's pod template without the labels that refer to the old Job."""
     metadata = _without(template.get("metadata") or {}, "creationTimestamp")
     labels = metadata.get("labels") or {}
-    own = {name: text for name, text in labels.items() if not name.endswith(("controller-uid", "job-name"))}
-    return {**template, "metadata": metadata | {"labels": own}}
+    kept_labels = {name: text for name, text in labels.items() if not name.endswith(("controller-uid", "job-name"))}
+    return {**template, "metadata": metadata | {"labels": kept_labels}}
 
 
-def _own_pod(spec: Mapping[str, Json]) -> dict[str, Json]:
-    """A pod's spec without its node, its priority's number and the volume with its token: admission adds them."""
+def _clean_pod_spec(spec: Mapping[str, Json]) -> dict[str, Json]:
+    """Return a pod's spec without its node, numeric priority, ephemeral containers and token volume.
+
+    The scheduler and the admission controllers set the node, the priority and the token volume again.
+    """
     containers = [*(spec.get("initContainers") or ()), *(spec.get("containers") or ())]
-    mounts = [mount for it in containers for mount in it.get("volumeMounts") or ()]
-    tokens = {mount["name"] for mount in mounts if mount["mountPath"] == _LOGIN_FOLDER}
-    found = _without(spec, "nodeName", "priority", "ephemeralContainers")
-    if volumes := [it for it in spec.get("volumes") or () if it["name"] not in tokens]:
-        found["volumes"] = volumes
+    mounts = [mount for container in containers for mount in container.get("volumeMounts") or ()]
+    token_volumes = {mount["name"] for mount in mounts if mount["mountPath"] == _ACCOUNT_MOUNT_PATH}
+    cleaned = _without(spec, "nodeName", "priority", "ephemeralContainers")
+    if volumes := [volume for volume in spec.get("volumes") or () if volume["name"] not in token_volumes]:
+        cleaned["volumes"] = volumes
     else:
-        found.pop("volumes", None)
-    for part in ("initContainers", "containers"):
-        if found.get(part):
-            found[part] = [_without_mounts(it, tokens) for it in found[part]]
-    return found
+        cleaned.pop("volumes", None)
+    for field in ("initContainers", "containers"):
+        if cleaned.get(field):
+            cleaned[field] = [_without_mounts(container, token_volumes) for container in cleaned[field]]
+    return cleaned
 
 
 def _without_mounts(container: Mapping[str, Json], volumes: Collection[str]) -> dict[str, Json]:
-    mounts = [it for it in container.get("volumeMounts") or () if it["name"] not in volumes]
+    mounts = [mount for mount in container.get("volumeMounts") or () if mount["name"] not in volumes]
     return _without(container, "volumeMounts") | ({"volumeMounts": mounts} if mounts else {})
 
 
@@ -162,10 +173,13 @@ def _without(mapping: Mapping[str, Json], *names: str) -> dict[str, Json]:
 
 
 def masked(value: Mapping[str, Json]) -> dict[str, Json]:
-    """Return the object without the values of a Secret. kubectl and other tools repeat them in annotations."""
+    """Return the object with its values masked if it is a Secret, and unchanged otherwise.
+
+    Annotations are masked too, because kubectl and other tools copy a Secret's values into them.
+    """
     if value.get("kind") != "Secret":
         return dict(value)
-    data = {part: dict.fromkeys(value[part], MASKED) for part in ("data", "stringData") if value.get(part)}
+    data = {field: dict.fromkeys(value[field], MASKED) for field in ("data", "stringData") if value.get(field)}
     metadata = dict(value.get("metadata") or {})
     if annotations := metadata.get("annotations"):
         metadata["annotations"] = {name: text if name == ACCOUNT else MASKED for name, text in annotations.items()}

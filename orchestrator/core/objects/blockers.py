@@ -1,4 +1,4 @@
-"""Why a snapshot must not be recovered into a cluster."""
+"""Checks that refuse to recover objects from an unsuitable snapshot."""
 
 from __future__ import annotations
 
@@ -12,16 +12,18 @@ from orchestrator.core.text import truncate_list, with_advice
 from orchestrator.errors import RefusedError, UnreachableError
 
 OTHER_CLUSTER, BEING_DELETED = "other-cluster", "being-deleted"
-"""Names for `--override`."""
+"""The names with which `--override` skips these checks."""
 
 
 def check_cluster(snapshot_uid: str, live: ApiResponse, overrides: Collection[str]) -> str:
-    """Compare the UIDs of the namespace kube-system. Return why this may be another cluster; empty if it is not.
+    """Check that the snapshot was taken from the live cluster, by comparing the UIDs of the kube-system namespace.
 
-    Raises RefusedError if it is another one, UnreachableError if the API server does not serve.
+    Return an empty string if the UIDs match. Return a warning if they cannot be compared, or if they differ and the
+    check is overridden. Raises RefusedError if they differ otherwise, and UnreachableError if the API server is
+    unavailable or rejects the credentials.
     """
     if live.status in (0, 401) or live.status >= 500:
-        raise UnreachableError(f"the API server does not serve: {live.message}")
+        raise UnreachableError(f"cannot use the API server: {live.message}")
     uid = live_uid(live)
     if not snapshot_uid:
         return "not checked: the snapshot has no readable namespace kube-system"
@@ -33,19 +35,23 @@ def check_cluster(snapshot_uid: str, live: ApiResponse, overrides: Collection[st
     if OTHER_CLUSTER in overrides:
         return f"another cluster: {difference}"
     advice = f"use a snapshot of this cluster; to migrate objects, add --override {OTHER_CLUSTER}"
-    raise RefusedError(with_advice(f"the snapshot is of another cluster: {difference}", advice))
+    raise RefusedError(with_advice(f"the snapshot is from another cluster: {difference}", advice))
 
 
 def refuse_deletion(values: Values, overrides: Collection[str]) -> None:
-    """Raises RefusedError if one of these objects was being deleted when the snapshot was taken."""
-    times = {key: str(at) for key, it in values.items() if (at := it["metadata"].get("deletionTimestamp"))}
-    if not times or BEING_DELETED in overrides:
+    """Raise RefusedError if one of the objects was being deleted when the snapshot was taken, unless overridden."""
+    deletion_times = {
+        key: str(deleted_at)
+        for key, value in values.items()
+        if (deleted_at := value["metadata"].get("deletionTimestamp"))
+    }
+    if not deletion_times or BEING_DELETED in overrides:
         return
-    names = ", ".join(truncate_list([kubectl_name(key) for key in times]))
+    names = ", ".join(truncate_list([kubectl_name(key) for key in deletion_times]))
     advice = (
-        f"use an earlier backup, from before {min(times.values())}; to recover only what is left in this one, add "
-        f"--override {BEING_DELETED}"
+        f"use an earlier backup, from before {min(deletion_times.values())}; to recover only what is left "
+        f"in this one, add --override {BEING_DELETED}"
     )
     raise RefusedError(
-        with_advice(f"the snapshot was taken during the deletion of {names}, so objects may be missing in it", advice)
+        with_advice(f"the snapshot was taken during the deletion of {names}, so it may be incomplete", advice)
     )

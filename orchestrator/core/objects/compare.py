@@ -1,4 +1,4 @@
-"""Compare an object of a snapshot with the live one, both as their author wrote them."""
+"""Compare an object in a snapshot with its live counterpart, ignoring the fields that the cluster added."""
 
 from __future__ import annotations
 
@@ -17,7 +17,11 @@ Json = Any
 def decide(
     key: ObjectKey, value: Mapping[str, Json], live: ApiResponse, *, replaces: bool, with_status: bool = False
 ) -> Item:
-    """Return the fate of an object that must be in the cluster, given what the cluster answers about it."""
+    """Decide how to recover the snapshot's object ``value``, given the API server's response to a GET for it.
+
+    A missing object is created, with its status if ``with_status`` is set. A live object that differs is replaced only
+    if ``replace_existing`` is set.
+    """
     if live.status == 404:
         return Item(key, RecoveryAction.CREATE, value=for_create(value, with_status=with_status))
     if not live.is_good:
@@ -25,39 +29,43 @@ def decide(
     try:
         return _compare(key, for_apply(value), live.body, replaces=replaces)
     except (AttributeError, KeyError, TypeError):
-        return Item(key, RecoveryAction.IN_THE_WAY, "the API server's answer is not such an object")
+        return Item(key, RecoveryAction.IN_THE_WAY, "the API server returned an invalid object")
 
 
-def _compare(key: ObjectKey, wanted: Mapping[str, Json], live: Mapping[str, Json], *, replaces: bool) -> Item:
+def _compare(key: ObjectKey, desired: Mapping[str, Json], live: Mapping[str, Json], *, replaces: bool) -> Item:
     metadata = live["metadata"]
     if metadata.get("deletionTimestamp"):
         return Item(key, RecoveryAction.IN_THE_WAY, BEING_DELETED)
-    changed = tuple(it.path for it in differences(wanted, for_apply(live)))
-    if not changed:
+    changed_paths = tuple(change.path for change in differences(desired, for_apply(live)))
+    if not changed_paths:
         return Item(key, RecoveryAction.SAME)
-    why = f"{', '.join(changed)}{_last_write(metadata)}"
+    reason = f"{', '.join(changed_paths)}{_describe_last_write(metadata)}"
     if not replaces:
-        return Item(key, RecoveryAction.DIFFERS, why)
-    return Item(key, RecoveryAction.REPLACE, why, _over(wanted, live))
+        return Item(key, RecoveryAction.DIFFERS, reason)
+    return Item(key, RecoveryAction.REPLACE, reason, _replacement(desired, live))
 
 
-def _last_write(metadata: Mapping[str, Json]) -> str:
-    """When the live object was written last, and by whom."""
-    writes = [it for it in metadata.get("managedFields") or () if it.get("time") and it.get("subresource") != "status"]
+def _describe_last_write(metadata: Mapping[str, Json]) -> str:
+    """Return a message suffix that says when and by whom the live object was last written, if that is recorded."""
+    entries = metadata.get("managedFields") or ()
+    writes = [entry for entry in entries if entry.get("time") and entry.get("subresource") != "status"]
     if not writes:
         return ""
-    last = max(writes, key=lambda it: str(it["time"]))
+    last = max(writes, key=lambda entry: str(entry["time"]))
     return f"; written at {last['time']} by {last.get('manager') or 'somebody'}"
 
 
-def _over(wanted: Mapping[str, Json], live: Mapping[str, Json]) -> dict[str, Json]:
-    """The wanted object in the place of the live one: it keeps its identity, and who waits for its deletion. If it is
-    written meanwhile, the API server refuses."""
-    kept = ("uid", "resourceVersion", "finalizers", "ownerReferences")
-    metadata = {name: live["metadata"][name] for name in kept if live["metadata"].get(name)}
-    found = {**wanted, "metadata": {**wanted["metadata"], **metadata}}
+def _replacement(desired: Mapping[str, Json], live: Mapping[str, Json]) -> dict[str, Json]:
+    """Return the body of the request that replaces the live object with the desired one.
+
+    The live object keeps its UID, finalizers, owners and generated tokens. The body includes the live resourceVersion,
+    so the API server rejects the request if the object has changed in the meantime.
+    """
+    kept_fields = ("uid", "resourceVersion", "finalizers", "ownerReferences")
+    metadata = {name: live["metadata"][name] for name in kept_fields if live["metadata"].get(name)}
+    body = {**desired, "metadata": {**desired["metadata"], **metadata}}
     if live.get("kind") == "ServiceAccount":
         name = live["metadata"]["name"]
-        if tokens := [it for it in live.get("secrets") or () if is_generated_token(it.get("name", ""), name)]:
-            found["secrets"] = [*wanted.get("secrets", ()), *tokens]
-    return found
+        if tokens := [ref for ref in live.get("secrets") or () if is_generated_token(ref.get("name", ""), name)]:
+            body["secrets"] = [*desired.get("secrets", ()), *tokens]
+    return body

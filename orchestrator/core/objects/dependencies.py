@@ -1,4 +1,4 @@
-"""What recovered objects need outside their namespace: classes, cluster roles and their bindings, webhooks."""
+"""Find what recovered objects depend on: classes, cluster roles and their bindings, service accounts and webhooks."""
 
 from __future__ import annotations
 
@@ -11,73 +11,83 @@ from orchestrator.kubernetes.registry import ObjectKey
 
 Json = Any
 
-BINDINGS, _ROLES, _STORAGE = "clusterrolebindings", "clusterroles", "storageclasses"
-CLUSTER_WIDE = (BINDINGS, _ROLES, _STORAGE, "ingressclasses", "priorityclasses", "runtimeclasses")
+BINDINGS, _CLUSTER_ROLES, _STORAGE_CLASSES = "clusterrolebindings", "clusterroles", "storageclasses"
+CLUSTER_WIDE = (BINDINGS, _CLUSTER_ROLES, _STORAGE_CLASSES, "ingressclasses", "priorityclasses", "runtimeclasses")
 WEBHOOKS = ("mutatingwebhookconfigurations", "validatingwebhookconfigurations")
-_TEMPLATE = ("spec", "template", "spec")
-_POD_SPECS = {
-    "CronJob": ("spec", "jobTemplate", *_TEMPLATE),
+_TEMPLATE_PATH = ("spec", "template", "spec")
+_POD_SPEC_PATHS = {
+    "CronJob": ("spec", "jobTemplate", *_TEMPLATE_PATH),
     "Pod": ("spec",),
     **dict.fromkeys(
-        ("DaemonSet", "Deployment", "Job", "ReplicaSet", "ReplicationController", "StatefulSet"), _TEMPLATE
+        ("DaemonSet", "Deployment", "Job", "ReplicaSet", "ReplicationController", "StatefulSet"), _TEMPLATE_PATH
     ),
 }
 
 
 def needs(values: Values, bindings: Values) -> dict[ObjectKey, ObjectKey]:
-    """Return each cluster-wide object that ``values`` need, with one object that needs it.
+    """Map each cluster-wide object that ``values`` need but do not include to one object that needs it.
 
-    ``bindings`` are the snapshot's ClusterRoleBindings: they give the chosen service accounts their rights.
+    ``bindings`` are the snapshot's ClusterRoleBindings. A selected service account needs the bindings that grant it
+    permissions, and their ClusterRoles.
     """
     namespaces = {key.namespace for key in values}
-    found = {needed: key for key, value in values.items() for needed in _named_by(key, value)}
+    needed_by = {needed: key for key, value in values.items() for needed in _referenced_objects(key, value)}
     for key, binding in bindings.items():
         for subject in binding.get("subjects") or ():
             namespace = subject.get("namespace", "")
             account = ObjectKey("serviceaccounts", namespace, subject.get("name", ""))
-            is_chosen = account in values or (account.name == "default" and namespace in namespaces)
-            if subject.get("kind") == "ServiceAccount" and is_chosen:
-                found |= dict.fromkeys((key, *_named_by(key, binding)), account)
-    return {needed: key for needed, key in sorted(found.items()) if needed not in values}
+            is_selected = account in values or (account.name == "default" and namespace in namespaces)
+            if subject.get("kind") == "ServiceAccount" and is_selected:
+                needed_by |= dict.fromkeys((key, *_referenced_objects(key, binding)), account)
+    return {needed: key for needed, key in sorted(needed_by.items()) if needed not in values}
 
 
-def _named_by(key: ObjectKey, value: Mapping[str, Json]) -> Iterator[ObjectKey]:
-    named: list[tuple[str, Json]] = []
-    if path := _POD_SPECS.get(built_in_kind(value)):
-        pod = _at(value, *path) or {}
-        named += [("priorityclasses", pod.get("priorityClassName")), ("runtimeclasses", pod.get("runtimeClassName"))]
-        claims = _at(value, "spec", "volumeClaimTemplates") or ()
-        named += [(_STORAGE, _at(it, "spec", "storageClassName")) for it in claims]
+def _referenced_objects(key: ObjectKey, value: Mapping[str, Json]) -> Iterator[ObjectKey]:
+    """Yield the keys of the classes and ClusterRoles that an object refers to."""
+    refs: list[tuple[str, Json]] = []
+    if path := _POD_SPEC_PATHS.get(built_in_kind(value)):
+        pod = _get_path(value, *path) or {}
+        refs += [("priorityclasses", pod.get("priorityClassName")), ("runtimeclasses", pod.get("runtimeClassName"))]
+        claims = _get_path(value, "spec", "volumeClaimTemplates") or ()
+        refs += [(_STORAGE_CLASSES, _get_path(claim, "spec", "storageClassName")) for claim in claims]
     elif key.resource == CLAIMS:
-        named.append((_STORAGE, _at(value, "spec", "storageClassName")))
+        refs.append((_STORAGE_CLASSES, _get_path(value, "spec", "storageClassName")))
     elif key.resource == "ingress":
-        named.append(("ingressclasses", _at(value, "spec", "ingressClassName")))
-    elif key.resource in ("rolebindings", BINDINGS) and _at(value, "roleRef", "kind") == "ClusterRole":
-        named.append((_ROLES, _at(value, "roleRef", "name")))
-    return (ObjectKey(resource, "", name) for resource, name in named if name)
+        refs.append(("ingressclasses", _get_path(value, "spec", "ingressClassName")))
+    elif key.resource in ("rolebindings", BINDINGS) and _get_path(value, "roleRef", "kind") == "ClusterRole":
+        refs.append((_CLUSTER_ROLES, _get_path(value, "roleRef", "name")))
+    return (ObjectKey(resource, "", name) for resource, name in refs if name)
 
 
-def _at(value: Json, *path: str) -> Json:
+def _get_path(value: Json, *path: str) -> Json:
+    """Return the nested field at ``path``, or None if a part of the path is missing."""
     for name in path:
         value = (value or {}).get(name)
     return value
 
 
 def account_of_token(key: ObjectKey, value: Mapping[str, Json]) -> ObjectKey | None:
-    """Return the service account of a token Secret. Without it, the token controller deletes the Secret."""
-    name = _at(value, "metadata", "annotations", ACCOUNT) if value.get("type") == OF_ACCOUNT else None
+    """Return the key of the service account that a token Secret belongs to.
+
+    The token controller deletes a token Secret whose account does not exist. Return None for other objects, and for
+    tokens of the `default` account, which every namespace has.
+    """
+    name = _get_path(value, "metadata", "annotations", ACCOUNT) if value.get("type") == OF_ACCOUNT else None
     return ObjectKey("serviceaccounts", key.namespace, name) if name and name != "default" else None
 
 
 def runs_pods(value: Mapping[str, Json]) -> bool:
-    """Whether the object is a pod or creates some."""
-    return built_in_kind(value) in _POD_SPECS
+    """Return whether the object is a pod or a workload that creates pods."""
+    return built_in_kind(value) in _POD_SPEC_PATHS
 
 
 def webhook_fault(webhook: str, configurations: Mapping[str, Iterable[Mapping[str, Json]]]) -> str:
-    """Say which configuration has a webhook that does not answer. ``configurations`` are the live ones by resource."""
-    for resource, of_resource in configurations.items():
-        for configuration in of_resource:
-            if any(it.get("name") == webhook for it in configuration.get("webhooks") or ()):
-                return f"the webhook {webhook} of {resource}/{configuration['metadata']['name']} does not answer"
-    return f"the webhook {webhook} does not answer"
+    """Return a message about an unresponsive webhook that names the configuration in which it is defined.
+
+    ``configurations`` holds the live webhook configurations, grouped by resource.
+    """
+    for resource, resource_configurations in configurations.items():
+        for configuration in resource_configurations:
+            if any(entry.get("name") == webhook for entry in configuration.get("webhooks") or ()):
+                return f"the webhook {webhook} of {resource}/{configuration['metadata']['name']} does not respond"
+    return f"the webhook {webhook} does not respond"

@@ -1,4 +1,4 @@
-"""What differs between two states of an object, field by field. Pure."""
+"""Compare two versions of an object field by field."""
 
 from __future__ import annotations
 
@@ -10,12 +10,12 @@ from orchestrator.frozen import Frozen
 Json = Any
 
 HIDDEN = "(hidden: --show-secrets)"
-_NOTES = ("managedFields", "resourceVersion", "generation")
-"""What the API server notes in an object's metadata at each write."""
+_BOOKKEEPING_FIELDS = ("managedFields", "resourceVersion", "generation")
+"""The metadata fields that the API server updates when it writes an object."""
 
 
 class FieldChange(Frozen):
-    """A field with its two values; null if it is missing."""
+    """A changed field with its old and new value. A missing value is null."""
 
     path: str
     old: Json
@@ -23,35 +23,43 @@ class FieldChange(Frozen):
 
 
 def differences(old: Json, new: Json, path: str = "") -> Iterator[FieldChange]:
-    """The fields in which two objects differ, such as `spec.containers[0].image`. Missing and null are the same."""
+    """Yield the fields in which two objects differ, with paths such as `spec.containers[0].image`.
+
+    A missing field counts as equal to a null field. Lists of different lengths are reported as a single change.
+    """
     if old == new:
         return
     if isinstance(old, Mapping) and isinstance(new, Mapping):
         for name in sorted(old.keys() | new.keys()):
             yield from differences(old.get(name), new.get(name), f"{path}.{name}" if path else name)
     elif isinstance(old, list) and isinstance(new, list) and len(old) == len(new):
-        for number, (one, other) in enumerate(zip(old, new, strict=True)):
-            yield from differences(one, other, f"{path}[{number}]")
-    elif _without_null(old) != _without_null(new):
+        for index, (old_item, new_item) in enumerate(zip(old, new, strict=True)):
+            yield from differences(old_item, new_item, f"{path}[{index}]")
+    elif _without_nulls(old) != _without_nulls(new):
         yield FieldChange(path=path, old=old, new=new)
 
 
-def _without_null(value: Json) -> Json:
+def _without_nulls(value: Json) -> Json:
     if isinstance(value, Mapping):
-        return {name: _without_null(it) for name, it in value.items() if it is not None}
-    return [_without_null(it) for it in value] if isinstance(value, list) else value
+        return {name: _without_nulls(item) for name, item in value.items() if item is not None}
+    return [_without_nulls(item) for item in value] if isinstance(value, list) else value
 
 
 def written_differences(
     old: Mapping[str, Json], new: Mapping[str, Json], *, show_secrets: bool
 ) -> tuple[FieldChange, ...]:
-    """The same for two objects of snapshots, without what the API server notes, and without values of Secrets."""
-    found = tuple(differences(_without_notes(old), _without_notes(new)))
+    """Return the fields in which two stored versions of an object differ, for display.
+
+    The API server's bookkeeping fields are ignored. The values of a Secret are hidden unless ``show_secrets`` is set.
+    """
+    changes = tuple(differences(_without_bookkeeping(old), _without_bookkeeping(new)))
     if show_secrets or new.get("kind") != "Secret":
-        return found
-    return tuple(FieldChange(path=it.path, old=HIDDEN, new=HIDDEN) for it in found)
+        return changes
+    return tuple(FieldChange(path=change.path, old=HIDDEN, new=HIDDEN) for change in changes)
 
 
-def _without_notes(value: Mapping[str, Json]) -> dict[str, Json]:
-    metadata = {name: it for name, it in (value.get("metadata") or {}).items() if name not in _NOTES}
+def _without_bookkeeping(value: Mapping[str, Json]) -> dict[str, Json]:
+    metadata = {
+        name: content for name, content in (value.get("metadata") or {}).items() if name not in _BOOKKEEPING_FIELDS
+    }
     return {**value, "metadata": metadata}

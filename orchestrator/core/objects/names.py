@@ -1,4 +1,4 @@
-"""The names by which operators ask for a resource."""
+"""Translate between the resource names that kubectl uses and those in etcd's keys."""
 
 from __future__ import annotations
 
@@ -39,52 +39,57 @@ SHORT = {
     "sts": "statefulsets",
     "svc": "services",
 }
-"""kubectl's short names, and resources that etcd has under an older name (pkg/registry in kubernetes/kubernetes)."""
+"""Maps kubectl's short names to resources, and current resource names to the older ones in etcd's keys.
+
+Source: pkg/registry in kubernetes/kubernetes.
+"""
 
 
 def resource_named(word: str, known: Collection[str]) -> str:
-    """Return the resource that the operator means: plural, singular, kind or short name, with or without its group.
+    """Return the resource in ``resources`` that a name typed by the user refers to.
 
-    Raises UsageError with the nearest one if the snapshot has none, or if several groups have it.
+    The name may be a plural, a singular, a kind or a short name, with or without its API group. Built-in resources
+    take precedence. Raises UsageError if the name is ambiguous, or if nothing matches; the error then suggests the
+    closest resource.
     """
     kind, _, group = word.lower().partition(".")
-    wanted = SHORT.get(kind, kind)
+    base_name = SHORT.get(kind, kind)
     in_group = sorted(name for name in known if not group or served_as(name).startswith(f"{group}/"))
-    for plural in (wanted, f"{wanted}s", f"{wanted}es", f"{wanted.removesuffix('y')}ies"):
-        found = [name for name in in_group if name.partition(".")[0] in (plural, SHORT.get(plural))]
-        built_in = [name for name in found if "." not in name]
-        found = built_in or found
-        if len(found) > 1:
-            raise UsageError(f"{word} may mean {' or '.join(found)}: name one of them")
-        if found:
-            return found[0]
+    for plural in (base_name, f"{base_name}s", f"{base_name}es", f"{base_name.removesuffix('y')}ies"):
+        matches = [name for name in in_group if name.partition(".")[0] in (plural, SHORT.get(plural))]
+        built_in = [name for name in matches if "." not in name]
+        matches = built_in or matches
+        if len(matches) > 1:
+            raise UsageError(f"{word} may mean {' or '.join(matches)}: name one of them")
+        if matches:
+            return matches[0]
     names = sorted(name for name in known if name != OTHER)
-    raise UsageError(f"the snapshot has no {word}{did_you_mean(wanted, names)}")
+    raise UsageError(f"the snapshot has no {word}{did_you_mean(base_name, names)}")
 
 
 def custom_resource_named(word: str, definitions: Iterable[Mapping[str, Any]]) -> str:
-    """Return the custom resource with this short name, singular or kind; empty if there is none.
+    """Return the custom resource whose short name, singular or kind is ``word``, or an empty string.
 
-    Raises UsageError if several definitions have that name.
+    Raises UsageError if several CustomResourceDefinitions use that name.
     """
     name, _, group = word.lower().partition(".")
-    found = []
+    matches = []
     for definition in definitions:
         spec = definition["spec"]
         names = spec["names"]
         aliases = (*(names.get("shortNames") or ()), names.get("singular"), names["kind"].lower())
         if name in aliases and group in ("", spec["group"]):
-            found.append(str(definition["metadata"]["name"]))
-    if len(found) > 1:
-        raise UsageError(f"{word} may mean {' or '.join(sorted(found))}: name one of them")
-    return "".join(found)
+            matches.append(str(definition["metadata"]["name"]))
+    if len(matches) > 1:
+        raise UsageError(f"{word} may mean {' or '.join(sorted(matches))}: name one of them")
+    return matches[0] if matches else ""
 
 
 def kubectl_resource(key: ObjectKey) -> str:
-    """Return the resource as kubectl names it."""
+    """Return the name that kubectl uses for the object's resource."""
     return key.resource if "." in key.resource else served_as(key.resource).rpartition("/")[2] or key.resource
 
 
 def kubectl_name(key: ObjectKey) -> str:
-    """Return `configmaps shop/prices`."""
+    """Return the object's resource and name for a message, such as `configmaps shop/prices`."""
     return f"{kubectl_resource(key)} {key.full_name}"

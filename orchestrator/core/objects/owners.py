@@ -1,7 +1,7 @@
-"""Owner references of recovered objects.
+"""Restore the owner references of recovered objects.
 
-A reference holds its owner's UID, and the garbage collector deletes an object whose owners' UIDs are all gone. So a
-reference is written only with a UID that the cluster has.
+An owner reference contains the owner's UID, and a recreated owner gets a new UID. The garbage collector deletes an
+object if none of its owners' UIDs exist. A reference is therefore only written with a UID that exists in the cluster.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ Reference = Mapping[str, Json]
 
 
 class Owner(NamedTuple):
-    """An owner as a dependent names it. ``namespace`` is the dependent's."""
+    """An owner as an owner reference identifies it. ``namespace`` is the namespace of the dependent object."""
 
     api_version: str
     kind: str
@@ -34,33 +34,36 @@ def references(value: Mapping[str, Json]) -> list[Reference]:
 
 
 def owners_of(values: Values) -> list[Owner]:
-    """List the owners of these objects, each once."""
+    """Return the distinct owners of these objects, sorted."""
     return sorted(
         {
-            Owner(it["apiVersion"], it["kind"], key.namespace, it["name"], it["uid"])
+            Owner(ref["apiVersion"], ref["kind"], key.namespace, ref["name"], ref["uid"])
             for key, value in values.items()
-            for it in references(value)
+            for ref in references(value)
         }
     )
 
 
 def ask_resources(api_version: str) -> ApiRequest:
-    """Return the request for the resources that an API serves."""
+    """Return the discovery request that lists the resources of an API version."""
     return ApiRequest("GET", f"/apis/{quote(api_version)}" if "/" in api_version else f"/api/{quote(api_version)}")
 
 
 def ask_owner(owner: Owner, resources: ApiResponse) -> ApiRequest | None:
-    """Return the request for an owner, given the answer to ``ask_resources``; None if its kind is not served."""
-    for it in resources.body.get("resources") or ():
-        if it.get("kind") == owner.kind and "/" not in it["name"]:
-            within = f"/namespaces/{quote(owner.namespace, safe='')}" if it.get("namespaced") else ""
+    """Return the request that reads an owner, or None if the API server does not serve its kind.
+
+    ``resources`` is the response to ``discovery_request``.
+    """
+    for resource in resources.body.get("resources") or ():
+        if resource.get("kind") == owner.kind and "/" not in resource["name"]:
+            scope = f"/namespaces/{quote(owner.namespace, safe='')}" if resource.get("namespaced") else ""
             base = ask_resources(owner.api_version).path
-            return ApiRequest("GET", f"{base}{within}/{quote(it['name'])}/{quote(owner.name, safe='')}")
+            return ApiRequest("GET", f"{base}{scope}/{quote(resource['name'])}/{quote(owner.name, safe='')}")
     return None
 
 
 def live_uid(answer: ApiResponse) -> str:
-    """Return the UID of the object in an answer; empty if it is gone or being deleted."""
+    """Return the UID of the object in a response, or an empty string if it was not returned or is being deleted."""
     metadata = answer.body.get("metadata") or {}
     return str(metadata.get("uid") or "") if answer.is_good and not metadata.get("deletionTimestamp") else ""
 
@@ -72,76 +75,95 @@ def with_owners(
     alive: Mapping[tuple[str, str], str],
     coming: Collection[str],
 ) -> Item:
-    """Return the item with the references that it had, as far as their owners exist or are recovered, too.
+    """Return the item with its old references to those owners that still exist or are being recovered too.
 
-    ``alive`` has each live owner's UID by namespace and old UID; ``coming`` are the old UIDs of objects to be created.
-    A live object gets its owners back if it has none, as after an interrupted recovery, or if it has their old UIDs.
+    A live object gets its references back in two cases: it has none, as after an interrupted recovery, or they point
+    to the old UIDs of recreated owners.
+
+    Args:
+        item: The planned recovery of the object.
+        stored: The object in the snapshot.
+        live: The API server's response to a GET for the object.
+        live_uids: The current UID of each existing owner, keyed by namespace and by its UID in the snapshot.
+        pending_uids: The UIDs in the snapshot of the objects that the recovery will create.
     """
     if item.fate is RecoveryAction.IN_THE_WAY:
         return item
     namespace, is_new = item.key.namespace, item.fate is RecoveryAction.CREATE
-    present = [] if is_new else references(live.body)
-    stale = {uid for it in present if (uid := it["uid"]) in coming or alive.get((namespace, uid), uid) != uid}
-    if not stale and (present or item.fate is RecoveryAction.DIFFERS):
+    live_refs = [] if is_new else references(live.body)
+    referenced = {ref["uid"] for ref in live_refs}
+    stale = {uid for uid in referenced if uid in coming or alive.get((namespace, uid), uid) != uid}
+    if not stale and (live_refs or item.fate is RecoveryAction.DIFFERS):
         return item
-    lost = [it for it in references(stored) if not present or it["uid"] in stale]
-    living = [{**it, "uid": alive[namespace, it["uid"]]} for it in lost if (namespace, it["uid"]) in alive]
-    absent = [it for it in lost if (namespace, it["uid"]) not in alive]
-    later = [it for it in absent if it["uid"] in coming]
-    if is_new and (gone := [it for it in absent if it not in later]):
-        item = item.noting(f"without its owner {_names(gone)}, which is gone or may not be read")
-    if not (living or later):
+    lost_refs = [ref for ref in references(stored) if not live_refs or ref["uid"] in stale]
+    restored = [{**ref, "uid": alive[namespace, ref["uid"]]} for ref in lost_refs if (namespace, ref["uid"]) in alive]
+    absent = [ref for ref in lost_refs if (namespace, ref["uid"]) not in alive]
+    pending = [ref for ref in absent if ref["uid"] in coming]
+    if is_new and (gone := [ref for ref in absent if ref not in pending]):
+        item = item.noting(f"without its owner {_format_owners(gone)}, which is gone or cannot be read")
+    if not (restored or pending):
         return item
     if not is_new:
-        item = item.noting(f"to its owner {_names([*living, *later])}")
+        item = item.noting(f"to its owner {_format_owners([*restored, *pending])}")
     if item.fate not in WRITTEN:
         metadata = {"name": item.key.name, "uid": live.body["metadata"]["uid"]}
         body = {"apiVersion": live.body["apiVersion"], "kind": live.body["kind"], "metadata": metadata}
         item = replace(item, fate=RecoveryAction.RECONNECT, value=body)
-    owners = [*(it for it in present if it["uid"] not in stale), *living]
+    owners = [*(ref for ref in live_refs if ref["uid"] not in stale), *restored]
     return replace(
-        item, value=_owned(item.value, owners) if owners or present else item.value, later_owners=tuple(later)
+        item,
+        value=_with_references(item.value, owners) if owners or live_refs else item.value,
+        later_owners=tuple(pending),
     )
 
 
-def _names(owners: Iterable[Reference]) -> str:
-    return ", ".join(f"{it['kind']} {it['name']}" for it in owners)
+def _format_owners(owners: Iterable[Reference]) -> str:
+    return ", ".join(f"{owner['kind']} {owner['name']}" for owner in owners)
 
 
-def _owned(value: Mapping[str, Json], owners: list[Reference]) -> Mapping[str, Json]:
+def _with_references(value: Mapping[str, Json], owners: list[Reference]) -> Mapping[str, Json]:
     return {**value, "metadata": {**value["metadata"], "ownerReferences": owners}}
 
 
 def dependents_first(items: Iterable[Item]) -> list[Item]:
-    """Give dependents an earlier turn than their owners: an operator that misses its objects creates new ones."""
-    items = list(items)
-    by_uid = {it.uid: it for it in items if it.later_owners}
+    """Return the items with a ``write_order`` that puts dependents before their owners.
 
-    def depth(item: Item) -> int:
-        seen: set[str] = set()
-        while item.later_owners and (uid := item.later_owners[0]["uid"]) not in seen:
-            seen.add(uid)
+    A Kubernetes operator that finds an owner without its dependents would create new ones.
+    """
+    items = list(items)
+    by_uid = {item.uid: item for item in items if item.later_owners}
+
+    def count_ancestors(item: Item) -> int:
+        ancestor_uids: set[str] = set()
+        while item.later_owners and (uid := item.later_owners[0]["uid"]) not in ancestor_uids:
+            ancestor_uids.add(uid)
             if uid not in by_uid:
                 break
             item = by_uid[uid]
-        return len(seen)
+        return len(ancestor_uids)
 
-    return [replace(it, turn=it.turn - depth(it)) if it.later_owners else it for it in items]
+    return [replace(item, turn=item.turn - count_ancestors(item)) if item.later_owners else item for item in items]
 
 
 def adopt(item: Item, new_uids: Mapping[str, str]) -> Item:
-    """Return the item with references to those of its later owners that have been created."""
-    ready = [{**it, "uid": new_uids[it["uid"]]} for it in item.later_owners if it["uid"] in new_uids]
-    if not ready:
+    """Return the item with references to those pending owners that have been created by now.
+
+    ``new_uids`` maps the UID that each created object had in the snapshot to its new UID.
+    """
+    new_refs = [{**ref, "uid": new_uids[ref["uid"]]} for ref in item.later_owners if ref["uid"] in new_uids]
+    if not new_refs:
         return item
-    left = tuple(it for it in item.later_owners if it["uid"] not in new_uids)
-    return replace(item, value=_owned(item.value, [*references(item.value), *ready]), later_owners=left)
+    still_pending = tuple(ref for ref in item.later_owners if ref["uid"] not in new_uids)
+    return replace(
+        item, value=_with_references(item.value, [*references(item.value), *new_refs]), later_owners=still_pending
+    )
 
 
 def managers_of(stored: Mapping[str, Json]) -> tuple[Mapping[str, Json], ...]:
-    """Return the managedFields of an object that is managed by server-side apply; else nothing.
+    """Return the managedFields to restore: those of an object that is managed by server-side apply, otherwise none.
 
-    Without them, this program would own every field, and the next apply of another value would conflict with it.
+    Without them, the orchestrator would own every field, and the next apply that changes a value would conflict.
     """
-    managers = tuple(it for it in stored["metadata"].get("managedFields") or () if it.get("subresource") != "status")
-    return managers if any(it.get("operation") == "Apply" for it in managers) else ()
+    entries = stored["metadata"].get("managedFields") or ()
+    managers = tuple(entry for entry in entries if entry.get("subresource") != "status")
+    return managers if any(entry.get("operation") == "Apply" for entry in managers) else ()

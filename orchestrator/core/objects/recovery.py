@@ -1,6 +1,6 @@
-"""What becomes of each object that is recovered into a live cluster, and in which order.
+"""The plan for recovering objects into a live cluster: the action for each object, and the order of the writes.
 
-Source of the rules: Velero's documentation, "Restore Reference"; Kubernetes' documentation of each kind.
+The rules come from "Restore Reference" in Velero's documentation and from the Kubernetes documentation of each kind.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ Values = Mapping[ObjectKey, Mapping[str, Json]]
 
 DEFINITIONS, NAMESPACES = "customresourcedefinitions.apiextensions.k8s.io", "namespaces"
 CLAIMS, VOLUMES = "persistentvolumeclaims", "persistentvolumes"
-_WORDS = """
+_RESOURCE_ORDER = """
 namespaces customresourcedefinitions
 storageclasses volumeattributesclasses priorityclasses runtimeclasses ingressclasses deviceclasses persistentvolumes
 serviceaccounts secrets configmaps persistentvolumeclaims limitranges resourcequotas
@@ -25,23 +25,26 @@ clusterroles clusterrolebindings roles rolebindings services endpoints *
 controllers replicasets deployments statefulsets daemonsets pods jobs cronjobs
 apiservices mutatingwebhookconfigurations validatingwebhookconfigurations
 """
-_RANKS = {name: rank for rank, name in enumerate(_WORDS.split())}
-"""The order: what others refer to comes first, what runs containers late. Webhooks come last: they would be asked about
-all others before they run. `*` is everything else."""
+_RANKS = {name: rank for rank, name in enumerate(_RESOURCE_ORDER.split())}
+"""The position of each resource in the write order. `*` stands for all resources that are not listed.
+
+Objects that others refer to come first, and workloads come late. Webhook configurations come last, because the API
+server would otherwise call the webhooks for all other objects before the webhooks' pods are running.
+"""
 
 
 class RecoveryAction(StrEnum):
-    """What becomes of an object."""
+    """What a recovery does with an object."""
 
     CREATE = "create"
     REPLACE = "replace"
-    RECONNECT = "reconnect"  # a volume that waits for its deleted claim, or an object that has lost its owner
-    SAME = "same"
-    DIFFERS = "differs"
-    IN_THE_WAY = "in the way"
-    MADE_AGAIN = "made again"
-    ENDED = "ended"  # finished work
-    EXCLUDED = "excluded"  # of a resource that is recovered only by name
+    RECONNECT = "reconnect"  # patch a live volume to bind its PVC again, or a live object to restore its owners
+    SAME = "same"  # the live object equals the snapshot's
+    DIFFERS = "differs"  # the live object differs and is left unchanged
+    IN_THE_WAY = "in the way"  # the state of the cluster prevents the recovery
+    MADE_AGAIN = "made again"  # skipped, because the cluster recreates the object
+    ENDED = "ended"  # skipped, because finished work such as a completed Job would run again
+    EXCLUDED = "excluded"  # skipped, because objects of this resource are only recovered when they are named
     UNREADABLE = "unreadable"
 
 
@@ -51,75 +54,104 @@ BEING_DELETED = "it is being deleted"
 
 @dataclass(frozen=True, slots=True)
 class Item:
-    """One object and its fate. ``why`` says more, never a value. ``value`` is what is written."""
+    """The planned recovery of one object.
+
+    Attributes:
+        reason: An explanation of the action for the user. It never contains the object's data.
+        value: The body of the request that writes the object.
+        snapshot_uid: The UID that the object has in the snapshot.
+        pending_owners: References, with their old UIDs, to owners that the recovery has yet to create.
+        managed_fields: The managedFields to restore after the object is created.
+        write_order: Among the objects of one resource, those with a lower number are written first.
+        changed_fields: The paths of the fields that are written differently from the snapshot.
+        is_waiting: The object can be written, but will not work until something that it needs is available.
+        was_encrypted: The object was encrypted at rest in the snapshot.
+    """
 
     key: ObjectKey
     fate: RecoveryAction
     why: str = ""
     value: Mapping[str, Json] = field(default_factory=dict, repr=False)
-    uid: str = ""  # in the snapshot
-    later_owners: tuple[Mapping[str, Json], ...] = ()  # references, by old UID, to owners that are recovered, too
-    managers: tuple[Mapping[str, Json], ...] = field(default=(), repr=False)  # managedFields to put back
-    turn: int = 0  # within its resource, a lower turn is written first
-    changed: tuple[str, ...] = ()  # fields that differ from the snapshot's
-    is_waiting: bool = False  # it can be written, but will not work
+    uid: str = ""
+    later_owners: tuple[Mapping[str, Json], ...] = ()
+    managers: tuple[Mapping[str, Json], ...] = field(default=(), repr=False)
+    turn: int = 0
+    changed: tuple[str, ...] = ()
+    is_waiting: bool = False
     was_encrypted: bool = False
 
     @property
     def is_secret(self) -> bool:
+        """Whether the object's data must be kept out of messages."""
         return self.was_encrypted or self.key.resource == "secrets"
 
     def noting(self, text: str) -> Item:
-        """Return the item with one more remark."""
+        """Return the item with ``text`` appended to its ``reason``."""
         return replace(self, why=f"{self.why}; {text}" if self.why else text)
 
 
 @dataclass(frozen=True, slots=True)
 class Recovery:
-    """What happens to each object, in order."""
+    """The planned recovery of all selected objects.
+
+    Attributes:
+        items: One item per object, in write order.
+        rejections: The API server's reason for each write that it rejected in a dry run.
+        unknown_fields: For each object, the fields that are omitted because they come from a newer Kubernetes.
+        missing_dependencies: Maps each missing cluster-wide object to one selected object that needs it.
+        cluster_check: A warning if the snapshot may come from another cluster, otherwise empty.
+        unselected_resources: The custom resources whose definition is selected, but none of whose objects are.
+    """
 
     items: tuple[Item, ...]
-    refused: Mapping[ObjectKey, str]  # writes that the API server would refuse, and why
-    unknown: Mapping[ObjectKey, tuple[str, ...]] = field(default_factory=dict)  # fields of a newer Kubernetes, left out
-    missing: Mapping[ObjectKey, ObjectKey] = field(
-        default_factory=dict
-    )  # cluster-wide objects, and one that needs each
-    cluster_check: str = ""  # why this may not be the snapshot's cluster
-    instances: tuple[str, ...] = ()  # custom resources whose definition is chosen without their objects
+    refused: Mapping[ObjectKey, str]
+    unknown: Mapping[ObjectKey, tuple[str, ...]] = field(default_factory=dict)
+    missing: Mapping[ObjectKey, ObjectKey] = field(default_factory=dict)
+    cluster_check: str = ""
+    instances: tuple[str, ...] = ()
 
     @property
     def written(self) -> tuple[Item, ...]:
-        """The objects to write."""
-        return tuple(it for it in self.items if it.fate in WRITTEN)
+        """The items that require a write to the cluster."""
+        return tuple(item for item in self.items if item.fate in WRITTEN)
 
 
 @dataclass(frozen=True, slots=True)
 class Outcome:
-    """Why objects were not written, and how others differ from the plan."""
+    """The result of carrying out a recovery plan.
+
+    Attributes:
+        failed: The reason for each object that could not be written.
+        remarks: For each object that was written differently than planned, what the difference is.
+    """
 
     failed: Mapping[ObjectKey, str]
     remarks: Mapping[ObjectKey, str] = field(default_factory=dict)
 
 
 def in_order(items: Iterable[Item]) -> tuple[Item, ...]:
-    """The items in the order in which they are written, one for each object. A volume may be wanted itself and by its
-    claim: then it must be reconnected."""
-    each = {it.key: it for it in sorted(items, key=lambda it: it.fate is RecoveryAction.RECONNECT)}.values()
-    return tuple(sorted(each, key=lambda it: (stage_of(it), it.key)))
+    """Return the items in write order, with one item per object.
+
+    A volume may have two items: one because it was selected, and one because its PersistentVolumeClaim needs it. The
+    item that reconnects the volume takes precedence.
+    """
+    reconnects_last = sorted(items, key=lambda item: item.fate is RecoveryAction.RECONNECT)
+    by_key = {item.key: item for item in reconnects_last}
+    return tuple(sorted(by_key.values(), key=lambda item: (stage_of(item), item.key)))
 
 
 def stage_of(item: Item) -> tuple[int, int]:
-    """Return the item's position in the order. Items of one stage can be written at the same time."""
+    """Return the item's stage in the write order. Items in the same stage can be written concurrently."""
     return place_of(item.key)[0], item.turn
 
 
 def place_of(key: ObjectKey) -> tuple[int, ObjectKey]:
-    """Sorts objects into the order in which they can be created."""
+    """Return a sort key that puts objects into an order in which they can be created."""
     return _RANKS.get(key.resource.partition(".")[0], _RANKS["*"]), key
 
 
 def parents(keys: Iterable[ObjectKey]) -> frozenset[ObjectKey]:
-    """What must be there first: the namespaces of these objects, and the definitions of custom kinds."""
+    """Return the keys of the namespaces and CustomResourceDefinitions that must exist before these objects."""
     keys = tuple(keys)
-    namespaces = {ObjectKey(NAMESPACES, "", it.namespace) for it in keys if it.namespace}
-    return frozenset(namespaces | {ObjectKey(DEFINITIONS, "", it.resource) for it in keys if "." in it.resource})
+    namespaces = {ObjectKey(NAMESPACES, "", key.namespace) for key in keys if key.namespace}
+    return frozenset(namespaces | {ObjectKey(DEFINITIONS, "", key.resource) for key in keys if "." in key.resource})

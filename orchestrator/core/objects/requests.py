@@ -1,4 +1,4 @@
-"""The requests that read and write objects, and what the API server's answers mean."""
+"""Build the API requests that read and write objects, and interpret the API server's responses."""
 
 from __future__ import annotations
 
@@ -14,37 +14,41 @@ from orchestrator.kubernetes.registry import ObjectKey
 
 Json = Any
 
-_NOT_YET = ("not found", "status unknown for quota")
-_WEBHOOK = re.compile(r'failed calling (?:admission )?webhook "([^"]+)"|conversion webhook for (.+?) failed')
+_RETRYABLE_MESSAGES = ("not found", "status unknown for quota")
+_WEBHOOK_FAILURE = re.compile(r'failed calling (?:admission )?webhook "([^"]+)"|conversion webhook for (.+?) failed')
 
 
 def ask_for(key: ObjectKey, api_version: str) -> ApiRequest:
-    """The question for one object."""
-    return ApiRequest("GET", f"{_folder(key, api_version)}/{quote(key.name, safe='')}")
+    """Return the request that reads one object."""
+    return ApiRequest("GET", f"{_collection_path(key, api_version)}/{quote(key.name, safe='')}")
 
 
 def write(item: Item, *, rehearse_in: str | None = None) -> ApiRequest:
-    """The request that writes an item. With ``rehearse_in`` the API server only says whether it would: in that
-    namespace, if it is not empty, because the item's own does not exist yet."""
+    """Return the request that creates, replaces or patches the item's object.
+
+    Unless ``dry_run_namespace`` is None, the request is a dry run. An empty string runs it in the object's own
+    namespace. Any other value names a substitute, for objects whose own namespace does not exist yet.
+    """
     key, value = item.key, item.value
     if rehearse_in and key.namespace:
         key = key._replace(namespace=rehearse_in)
         value = {**value, "metadata": {**value["metadata"], "namespace": rehearse_in}}
-    folder = _folder(key, value["apiVersion"])
-    one, options = f"{folder}/{quote(key.name, safe='')}", "?fieldManager=orchestrator&fieldValidation=Strict"
+    collection = _collection_path(key, value["apiVersion"])
+    path = f"{collection}/{quote(key.name, safe='')}"
+    options = "?fieldManager=orchestrator&fieldValidation=Strict"
     if rehearse_in is not None:
         options += "&dryRun=All"
     if item.fate is RecoveryAction.REPLACE:
-        return ApiRequest("PUT", one + options, value)
+        return ApiRequest("PUT", path + options, value)
     if item.fate is RecoveryAction.RECONNECT:
-        return ApiRequest("PATCH", one + options, value, MERGE_PATCH)
+        return ApiRequest("PATCH", path + options, value, MERGE_PATCH)
     if (key.resource, key.name) == ("serviceaccounts", "default"):  # a controller creates it with the namespace
-        return ApiRequest("PATCH", f"{one}{options}&force=true", value, APPLY_PATCH)
-    return ApiRequest("POST", folder + options, value)
+        return ApiRequest("PATCH", f"{path}{options}&force=true", value, APPLY_PATCH)
+    return ApiRequest("POST", collection + options, value)
 
 
-def _folder(key: ObjectKey, api_version: str) -> str:
-    """The path of a resource in its namespace."""
+def _collection_path(key: ObjectKey, api_version: str) -> str:
+    """Return the URL path of the collection that contains the object."""
     base = f"/apis/{quote(api_version)}" if "/" in api_version else f"/api/{quote(api_version)}"
     plural = served_as(key.resource).rpartition("/")[2]
     return f"{base}/namespaces/{quote(key.namespace, safe='')}/{plural}" if key.namespace else f"{base}/{plural}"
@@ -57,25 +61,30 @@ def patch_metadata(key: ObjectKey, api_version: str, metadata: Mapping[str, Json
 
 
 def is_early(item: Item, answer: ApiResponse) -> bool:
-    """Whether the API server refuses only because something else is not there yet, or busy."""
-    if answer.status == 404 or (answer.status == 403 and any(it in answer.message for it in _NOT_YET)):
+    """Return whether a write was rejected only because a dependency is not ready yet or the API server is busy."""
+    if answer.status == 404 or (answer.status == 403 and any(text in answer.message for text in _RETRYABLE_MESSAGES)):
         return True
     return answer.status == 429 or (item.fate is RecoveryAction.CREATE and answer.body.get("reason") == "Conflict")
 
 
 def failed_webhook(answer: ApiResponse) -> str:
-    """Return the admission webhook, or the API of a conversion webhook, that did not answer; else empty."""
-    found = _WEBHOOK.search(answer.message) if answer.status >= 500 else None
-    return (found[1] or found[2]) if found else ""
+    """Return the name of the webhook that the API server failed to call, or an empty string.
+
+    A conversion webhook has no name, so the API that it converts is returned instead.
+    """
+    match = _WEBHOOK_FAILURE.search(answer.message) if answer.status >= 500 else None
+    return (match[1] or match[2]) if match else ""
 
 
 def is_taken(answer: ApiResponse) -> bool:
-    """Whether the API server refuses because somebody has written the object since, maybe this program: a request is
-    sent again if its connection broke."""
+    """Return whether a write was rejected because the object was created or changed after it was read.
+
+    The other writer may be the orchestrator itself, because it sends a request again if the connection breaks.
+    """
     return answer.body.get("reason") in ("AlreadyExists", "Conflict")
 
 
 def refusal(item: Item, answer: ApiResponse) -> str:
-    """Why the API server refuses an item, without what it quotes of a secret one."""
+    """Return the API server's reason for rejecting a write. If the object is secret, quoted values are cut off."""
     message = answer.message
     return message.partition("Invalid value")[0].rstrip(": ") if item.is_secret else message

@@ -1,4 +1,4 @@
-"""A label selector as kubectl takes it: `app=web,tier!=db,zone in (a,b),!old`. Pure."""
+"""Parse label selectors in kubectl's syntax, such as `app=web,tier!=db,zone in (a,b),!old`."""
 
 from __future__ import annotations
 
@@ -11,24 +11,28 @@ Selector = Callable[[Mapping[str, str]], bool]
 
 _NAME = r"[A-Za-z0-9][-A-Za-z0-9_./]*"
 _TERM = re.compile(
-    rf"\s*(?:(?P<no>!?)\s*(?P<has>{_NAME})"
-    rf"|(?P<name>{_NAME})\s*(?:(?P<sign>==?|!=)\s*(?P<one>[-A-Za-z0-9_.]*)"
-    rf"|\s(?P<set>in|notin)\s*\((?P<many>[-A-Za-z0-9_.,\s]*)\)))\s*"
+    rf"\s*(?:(?P<negation>!?)\s*(?P<bare_name>{_NAME})"
+    rf"|(?P<name>{_NAME})\s*(?:(?P<operator>==?|!=)\s*(?P<value>[-A-Za-z0-9_.]*)"
+    rf"|\s(?P<set_operator>in|notin)\s*\((?P<values>[-A-Za-z0-9_.,\s]*)\)))\s*"
 )
 
 
 def parse_selector(text: str) -> Selector:
-    """The test for an object's labels; an empty text matches all. Raises UsageError."""
-    terms = [_term(part, text) for part in re.split(r",(?![^(]*\))", text)] if text.strip() else []
+    """Parse a label selector into a function that tests an object's labels.
+
+    An empty selector matches every object. Raises UsageError if the selector is invalid.
+    """
+    terms = [_compile_term(part, text) for part in re.split(r",(?![^(]*\))", text)] if text.strip() else []
     return lambda labels: all(term(labels) for term in terms)
 
 
-def _term(part: str, text: str) -> Selector:
+def _compile_term(part: str, text: str) -> Selector:
     match = _TERM.fullmatch(part)
     if not match:
         raise UsageError(f"invalid selector {text!r} (expected for example app=web,tier!=db)")
-    if name := match["has"]:
-        return lambda labels: (name in labels) is not bool(match["no"])
-    values = {it.strip() for it in match["many"].split(",")} if match["set"] else {match["one"]}
-    is_in = match["set"] == "in" or match["sign"] in ("=", "==")
-    return lambda labels: (labels.get(match["name"]) in values) is is_in
+    if name := match["bare_name"]:
+        must_exist = not match["negation"]
+        return lambda labels: (name in labels) is must_exist
+    values = {value.strip() for value in match["values"].split(",")} if match["set_operator"] else {match["value"]}
+    must_match = match["set_operator"] == "in" or match["operator"] in ("=", "==")
+    return lambda labels: (labels.get(match["name"]) in values) is must_match
